@@ -19,6 +19,7 @@ import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { hashPassword, hashToken } from '../../src/frontends/access/password-hash.ts';
 import { until } from '../support/wait.ts';
+import { serveArgs } from './serve-process.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 import { mainPath, repositoryRoot, runCommand } from './run-command.ts';
 
@@ -193,15 +194,7 @@ describe('nodes that speak TLS with clients and with each other', () => {
 
   test('a node does not start with an expired certificate', async () => {
     await install('expired');
-    const serve = await runCommand([
-      'serve',
-      '--id',
-      'n1',
-      '--config',
-      cluster.local.configPath,
-      '-d',
-      'unused',
-    ]);
+    const serve = await runCommand(serveArgs(cluster, 'n1', 'unused'));
     assert.equal(serve.code, 2, serve.stderr);
     assert.match(serve.stderr, /^tls: .*node\.crt expired on .*: renew it$/m);
   });

@@ -16,6 +16,7 @@ import { nodeId } from '../support/platform/transport-contract-raw-peer.ts';
 import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
 import { releases } from '../support/releases/release-list.ts';
 import { until } from '../support/wait.ts';
+import { serveArgs } from './serve-process.ts';
 import { waitForClusterId } from './wait-for-cluster-id.ts';
 import { runCommand, startCommand } from './run-command.ts';
 import { runCli, linkRegions, startRegion } from './small-region.ts';
@@ -120,8 +121,7 @@ for (const release of releases.filter(({ level }) => level === featureLevels.clu
     await shop.kill('n2');
     // n1 dials the foreign node, which dials n3.
     const data = join(shop.folder, 'stranger');
-    const words = ['serve', '--id', 'n2', '--config', shop.local.configPath, '--data-dir', data];
-    const { child, result } = startCommand(words, { main });
+    const { child, result } = startCommand(serveArgs(shop, 'n2', data), { main });
     t.after(() => child.kill('SIGKILL'));
     let log = '';
     for (const stream of [child.stdout, child.stderr]) stream?.on('data', (chunk) => (log += String(chunk)));

@@ -13,6 +13,7 @@ import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
 import { until } from '../support/wait.ts';
 import { Program } from './failover/client-port-clients.ts';
+import { serveArgs } from './serve-process.ts';
 import { linkRegions, startRegion } from './small-region.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 
@@ -28,8 +29,7 @@ async function serve(
 ): Promise<string[]> {
   const nodes = commands.map((command, index) => {
     const { id: name, address } = cluster.nodes[index] ?? assert.fail();
-    const location = ['--config', cluster.local.configPath, '--data-dir', cluster.dataDirectory(name)];
-    const program = new Program(name, [...command, 'serve', '--id', name, ...location]);
+    const program = new Program(name, [...command, ...serveArgs(cluster, name)]);
     return { program, url: `http://${formatAddress(address)}` };
   });
   t.after(async () => {

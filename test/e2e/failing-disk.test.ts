@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict';
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, existsSync, openSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -24,8 +24,7 @@ import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { until } from '../support/wait.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
-import { mainPath } from './run-command.ts';
-import { serveNode } from './serve-process.ts';
+import { serveArgs, serveNode, spawnNode } from './serve-process.ts';
 import { mountSmallDisk } from './small-disk.ts';
 
 const run = promisify(execFile);
@@ -140,11 +139,7 @@ test('a node whose log lies on a full disk starts, serves and stops as any other
   if (!existsSync('/dev/full')) return context.skip(unsupported('there is no /dev/full'));
   const cluster = await TemporaryCluster.create({ nodes: 1, settings: alone });
   context.after(() => cluster.remove());
-  const full = openSync('/dev/full', 'w');
-  const { configPath } = cluster.local;
-  const node = ['serve', '--id', 'n1', '--config', configPath, '--data-dir', cluster.dataDirectory('n1')];
-  const child = spawn(process.execPath, [mainPath, ...node], { stdio: ['ignore', full, full] });
-  closeSync(full);
+  const child = spawnNode(serveArgs(cluster, 'n1'), { logPath: '/dev/full' });
   const ended = once(child, 'exit');
   const client = cluster.client('n1');
   const stored = await waitUntil(async () => hasStatus(await client.put('a', 'kept'), 204), {

@@ -13,6 +13,7 @@ import { SimRandom } from '../../src/sim/kernel/sim-random.ts';
 import { findMismatch, type ApiDocument } from '../support/frontends/openapi-conformance.ts';
 import { until } from '../support/wait.ts';
 import { startCommand } from './run-command.ts';
+import { serveArgs } from './serve-process.ts';
 
 /** The subset of JSON Schema that is used to generate request bodies. */
 interface Shape {
@@ -123,16 +124,9 @@ class BodyWriter {
 export async function withSmallHeap(work: (url: string) => Promise<void>): Promise<void> {
   const settings = { n: 1, r: 1, w: 1, groups: ['{}'], timing: { requestTimeoutMs: 60_000 } };
   const cluster = await TemporaryCluster.create({ nodes: 1, settings });
-  const serve = [
-    'serve',
-    '--id',
-    'n1',
-    '--config',
-    cluster.local.configPath,
-    '--data-dir',
-    cluster.dataDirectory('n1'),
-  ];
-  const { child, result } = startCommand(serve, { nodeOptions: [`--max-old-space-size=${heapMebibytes}`] });
+  const { child, result } = startCommand(serveArgs(cluster, 'n1'), {
+    nodeOptions: [`--max-old-space-size=${heapMebibytes}`],
+  });
   const url = `http://127.0.0.1:${cluster.node('n1').address.port}`;
   const isReady = (): Promise<boolean> =>
     fetch(`${url}/ready`).then(

@@ -13,6 +13,7 @@ import { findRunningProcess } from '../../src/server/pid-file.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { listFolderContent } from './folder-content.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
+import { serveArgs } from './serve-process.ts';
 
 /** Between the requests of a client. */
 const pauseMs = 100;
@@ -226,17 +227,7 @@ test('down stops all nodes cleanly, and up finds the data again', async () => {
 });
 
 test('a data directory belongs to one process', async () => {
-  const { code, stderr } = await runCommand([
-    'serve',
-    '--id',
-    'n1',
-    '--config',
-    cluster.local.configPath,
-    '--data-dir',
-    cluster.dataDirectory('n1'),
-    '--listen',
-    '127.0.0.1:0',
-  ]);
+  const { code, stderr } = await runCommand([...serveArgs(cluster, 'n1'), '--listen', '127.0.0.1:0']);
   assert.equal(code, 1);
   assert.match(stderr, /is held by process \d+/);
   assert.equal(await succeeds('get', 'greeting', '--node', 'n1'), 'without n2');

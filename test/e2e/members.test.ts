@@ -20,6 +20,7 @@ import { waitUntil } from '../../src/program/wait-until.ts';
 import { until } from '../support/wait.ts';
 import { clusterPage, findMisplacedKeys } from './placement-check.ts';
 import { eachInParallel, numberedKeys } from './load.ts';
+import { serveArgs } from './serve-process.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 import { runCommand, startCommand, type CommandResult, type RunningCommand } from './run-command.ts';
 
@@ -268,8 +269,7 @@ test('up restarts the nodes that have joined, but none that has left', { skip: w
   assert.match(again.stderr, /n1 is no longer a member of the cluster.* start n1 --join --config /);
   // Nobody could tell n3 that it was removed. It hands over what it has, and does not start again.
   const folder = `${cluster.local.dataRoot}/n3`;
-  const { configPath } = cluster.local;
-  const serving = ['serve', '--id', 'n3', '--config', configPath, '--data-dir', folder];
+  const serving = serveArgs(cluster, 'n3', folder);
   const back = await runCommand(serving);
   assert.match(`${back.stdout}${back.stderr}`, /n3 is no longer a member .* and has handed over its data/);
   const dead = await runCommand(serving);

@@ -12,7 +12,7 @@ import { waitUntil } from '../../src/program/wait-until.ts';
 import { until } from '../support/wait.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 import { startCommand } from './run-command.ts';
-import { serveNode } from './serve-process.ts';
+import { serveArgs, serveNode } from './serve-process.ts';
 
 let cluster: TemporaryCluster;
 before(async () => {
@@ -97,10 +97,7 @@ test('a copy of a node beside the original is kept out, and exits with a message
   const isCopied = (source: string): boolean => !source.endsWith('.tmp') && !source.includes('lock-');
   await cp(cluster.dataDirectory('n1'), copy, { recursive: true, filter: isCopied });
   const [port] = await findFreePorts(1);
-  const { result } = startCommand([
-    ...['serve', '--id', 'n1', '--config', cluster.local.configPath],
-    ...['--data-dir', copy, '--listen', `127.0.0.1:${port}`],
-  ]);
+  const { result } = startCommand([...serveArgs(cluster, 'n1', copy), '--listen', `127.0.0.1:${port}`]);
   const { code, stderr } = await result;
   assert.equal(code, 1, stderr);
   assert.match(

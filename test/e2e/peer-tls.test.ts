@@ -13,7 +13,7 @@ import { deployedQueries } from '../docs/deploy-files.ts';
 import { eachInParallel, findMissingKeys, numberedKeys } from './load.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 import { repositoryRoot, runCommand } from './run-command.ts';
-import { serveNode } from './serve-process.ts';
+import { serveArgs, serveNode } from './serve-process.ts';
 
 const fixtures = join(repositoryRoot, 'test', 'fixtures');
 const at = (file: string): string => join(fixtures, 'peer-tls', file);
@@ -143,7 +143,7 @@ test('a node without TLS is refused, and both ends say why', async () => {
 });
 
 test('files that peers would refuse are refused at the start, with all that is wrong with them', async () => {
-  const serve = ['serve', '--id', 'n1', '--config', cluster.local.configPath, '--data-dir', 'unused'];
+  const serve = serveArgs(cluster, 'n1', 'unused');
   const options = ['--peer-cert', at('n1-expired.crt'), '--peer-ca', at('other-ca.crt')];
   const { code, stderr } = await runCommand([...serve, ...options]);
   assert.equal(code, 2, stderr);

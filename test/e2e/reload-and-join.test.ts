@@ -1,31 +1,22 @@
 /** Nodes with the files of `init`, each in its own folder: SIGHUP, and joining where clients must show certificates. */
 
 import assert from 'node:assert/strict';
-import { spawn, type ChildProcess } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import {
-  closeSync,
-  existsSync,
-  openSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-  mkdtempSync,
-} from 'node:fs';
+import { existsSync, readFileSync, renameSync, rmSync, writeFileSync, mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 
-import { childEnvironment } from '../../src/program/compile-cache.ts';
 import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { addMachines, createCluster } from '../../src/cli/init/cluster-folder.ts';
 import { parseMachines } from '../../src/cli/init/machines.ts';
 import { withoutLinux, withoutProgram } from '../support/skips.ts';
 import { until } from '../support/wait.ts';
+import { spawnNode } from './serve-process.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
-import { mainPath, runCommand } from './run-command.ts';
+import { runCommand } from './run-command.ts';
 
 const skip = withoutLinux || withoutProgram('openssl');
 
@@ -54,17 +45,11 @@ class Shop {
 
   /** Starts a node with its standard error in the file `log` of its folder. */
   serve(id: string, ...options: readonly string[]): ChildProcess {
-    const log = openSync(join(this.folder, id, 'log'), 'a');
-    const node = spawn(
-      process.execPath,
-      [mainPath, 'serve', '--id', id, '--config', 'nodes.json', ...options],
-      {
-        cwd: join(this.folder, id),
-        stdio: ['ignore', log, log],
-        env: { ...childEnvironment(), MINI_DYNAMO_USER: this.login },
-      },
-    );
-    closeSync(log);
+    const node = spawnNode(['serve', '--id', id, '--config', 'nodes.json', ...options], {
+      logPath: join(this.folder, id, 'log'),
+      cwd: join(this.folder, id),
+      env: { MINI_DYNAMO_USER: this.login },
+    });
     this.#nodes.push(node);
     return node;
   }

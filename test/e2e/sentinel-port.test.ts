@@ -15,6 +15,7 @@ import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { withoutLinux } from '../support/skips.ts';
 import { until } from '../support/wait.ts';
 import { repositoryRoot, startCommand } from './run-command.ts';
+import { serveArgs } from './serve-process.ts';
 
 const host = '127.0.0.1';
 
@@ -39,15 +40,7 @@ test(
     });
     const servers = sentinelPorts.map((port, index) => {
       const id = `n${index + 1}`;
-      const options = [
-        '--id',
-        id,
-        '--config',
-        cluster.local.configPath,
-        '--data-dir',
-        cluster.dataDirectory(id),
-      ];
-      return startCommand(['serve', ...options, '--sentinel-listen', `${host}:${port}`]);
+      return startCommand([...serveArgs(cluster, id), '--sentinel-listen', `${host}:${port}`]);
     });
     const clients: Redis[] = [];
     context.after(async () => {

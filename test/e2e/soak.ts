@@ -12,7 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { ProbedNode, type Usage } from './soak/probed-node.ts';
+import { SoakNode, type Usage } from './soak/soak-node.ts';
 import { SoakLoad } from './soak/soak-load.ts';
 
 const { values: options } = parseArgs({
@@ -52,7 +52,7 @@ type Measure = (typeof measures)[number];
 
 const cluster = await TemporaryCluster.create({ nodes: 5 });
 const victim = 'n5';
-const nodes = new Map(cluster.ids.map((id): [string, ProbedNode] => [id, new ProbedNode(cluster, id)]));
+const nodes = new Map(cluster.ids.map((id): [string, SoakNode] => [id, new SoakNode(cluster, id)]));
 /** For each phase, the samples of all running nodes, one list per interval. */
 const samples = new Map<Phase, Usage[][]>(phases.map((phase) => [phase, []]));
 const interrupted = new AbortController();
@@ -96,7 +96,7 @@ async function runPhases(load: SoakLoad): Promise<void> {
         nodes.delete(victim);
       }
       if (phase === recovered) {
-        nodes.set(victim, new ProbedNode(cluster, victim));
+        nodes.set(victim, new SoakNode(cluster, victim));
         await cluster.waitForPeers();
       }
       for (; interval < phase.until; interval++) {

@@ -19,6 +19,7 @@ import { BusyClients, siblingPrefix } from './busy-clients.ts';
 import { clusterPage, isAtLatestLevel } from './placement-check.ts';
 import { listFolderContent } from './folder-content.ts';
 import { mainPath, runCommand } from './run-command.ts';
+import { serveArgs } from './serve-process.ts';
 
 for (const release of releases) {
   test(
@@ -95,8 +96,7 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
   assert.equal(await cluster.stop('n1'), 'stopped');
   const data = cluster.dataDirectory('n1');
   const before = await listFolderContent(data);
-  const again = ['serve', '--id', 'n1', '--config', cluster.local.configPath, '--data-dir', data];
-  const { code, stderr } = await runCommand(again, { main: former });
+  const { code, stderr } = await runCommand(serveArgs(cluster, 'n1'), { main: former });
   assert.notEqual(code, 0);
   assert.match(stderr, /newer version has written .*nothing was changed|format \d+.*start a newer one/);
   assert.deepEqual(await listFolderContent(data), before);

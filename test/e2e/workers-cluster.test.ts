@@ -15,6 +15,7 @@ import { waitUntil } from '../../src/program/wait-until.ts';
 import { until } from '../support/wait.ts';
 import { numberedKeys } from './load.ts';
 import { fetchOwners } from './placement-check.ts';
+import { serveArgs } from './serve-process.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 import { runCommand } from './run-command.ts';
 
@@ -133,17 +134,7 @@ test('a node of a cluster gets a worker, and copies stay on different machines',
 
     await onCluster('down');
     await rewrite(1);
-    const { code, stderr } = await runCommand([
-      'serve',
-      ...[
-        '--id',
-        'n1',
-        '--config',
-        cluster.local.configPath,
-        '--data-dir',
-        join(cluster.local.dataRoot, 'n1'),
-      ],
-    ]);
+    const { code, stderr } = await runCommand(serveArgs(cluster, 'n1', join(cluster.local.dataRoot, 'n1')));
     assert.equal(code, 2, stderr);
     assert.match(stderr, /worker-2 holds the records of worker 2.*docs\/operations\/deployment\.md/);
   } finally {

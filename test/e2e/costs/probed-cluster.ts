@@ -6,6 +6,7 @@ import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TemporaryCluster } from '../../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../../src/program/wait-until.ts';
+import { serveArgs } from '../serve-process.ts';
 import { waitTimeoutMs } from '../wait-timeout.ts';
 import type { ProbeRequest } from './work-probe.ts';
 import { addWork, type Work } from './work.ts';
@@ -33,16 +34,7 @@ export class ProbedCluster {
   private constructor(cluster: TemporaryCluster, checkout: string) {
     this.#cluster = cluster;
     this.#nodes = cluster.ids.map((id) => {
-      const serve = [
-        'serve',
-        '--id',
-        id,
-        '--config',
-        cluster.local.configPath,
-        '--data-dir',
-        cluster.dataDirectory(id),
-      ];
-      const node = fork(path.join(checkout, 'bin/mini-dynamo.mjs'), serve, {
+      const node = fork(path.join(checkout, 'bin/mini-dynamo.mjs'), serveArgs(cluster, id), {
         execArgv,
         // The test runner's options would load a bundle, in which functions have no file names.
         env: { ...process.env, NODE_OPTIONS: '' },

@@ -8,11 +8,10 @@
 
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, mkdirSync, openSync, readFileSync, statfsSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 import { waitUntilConnected } from '../../../src/server/local-cluster/bring-up.ts';
-import { childEnvironment } from '../../../src/program/compile-cache.ts';
 import { openLocalCluster, type LocalCluster } from '../../../src/server/local-cluster/local-cluster.ts';
 import { callRouteOrUndefined } from '../../../src/program/api-client/typed-request.ts';
 import { checkHealth } from '../../../src/program/api-client/health-check.ts';
@@ -20,8 +19,8 @@ import { TemporaryCluster } from '../../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../../src/program/wait-until.ts';
 import type { NodeConfig } from '../../../src/core/config.ts';
 import { latestLevel } from '../../../src/core/ring/cluster-level.ts';
+import { serveArgs, spawnNode } from '../serve-process.ts';
 import { waitTimeoutMs } from '../wait-timeout.ts';
-import { mainPath } from '../run-command.ts';
 import { FakeClock, fakeClockLibrary } from './fake-clock.ts';
 import { FaultNetwork } from './fault-network.ts';
 
@@ -252,18 +251,12 @@ export class FaultCluster extends TemporaryCluster {
   }
 
   #spawn(id: string): ChildProcess {
-    const log = openSync(logPathOf(id), 'a');
-    const [command, ...words] = this.network.commandOf(id);
-    const options = ['--id', id, '--config', this.local.configPath, '--data-dir', dataDirectoryOf(id)];
-    const main = this.#formerMains.get(id) ?? mainPath;
-    try {
-      return spawn(command, [...words, process.execPath, main, 'serve', ...options], {
-        stdio: ['ignore', log, log],
-        env: { ...childEnvironment(), ...this.#clocks.get(id)?.environment },
-      });
-    } finally {
-      closeSync(log);
-    }
+    return spawnNode(serveArgs(this, id, dataDirectoryOf(id)), {
+      logPath: logPathOf(id),
+      prefix: this.network.commandOf(id),
+      main: this.#formerMains.get(id),
+      env: this.#clocks.get(id)?.environment,
+    });
   }
 }
 

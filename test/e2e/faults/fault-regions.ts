@@ -1,14 +1,14 @@
 /** Regions of real nodes on a `FaultNetwork`. Each node runs on a machine with its own network namespace, data directory and clock. */
 
 import assert from 'node:assert/strict';
-import { spawn, type ChildProcess } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-import { childEnvironment } from '../../../src/program/compile-cache.ts';
 import { eventually, until } from '../../support/wait.ts';
-import { mainPath, runCommand } from '../run-command.ts';
+import { runCommand } from '../run-command.ts';
+import { spawnNode } from '../serve-process.ts';
 import { FakeClock, fakeClockLibrary } from './fake-clock.ts';
 import type { FaultNetwork } from './fault-network.ts';
 
@@ -105,15 +105,12 @@ export class FaultRegion {
   }
 
   #spawn(id: string, options: readonly string[]): void {
-    const log = openSync(join(this.folder, 'log'), 'a');
-    const [command, ...words] = this.#network.commandOf(`${this.#machinePrefix}${id}`);
-    const serve = [mainPath, 'serve', '--id', id, '--data-dir', join(this.folder, id), ...options];
-    const child = spawn(command, [...words, process.execPath, ...serve], {
+    const child = spawnNode(['serve', '--id', id, '--data-dir', join(this.folder, id), ...options], {
+      logPath: join(this.folder, 'log'),
+      prefix: this.#network.commandOf(`${this.#machinePrefix}${id}`),
       cwd: '/run',
-      stdio: ['ignore', log, log],
-      env: { ...childEnvironment(), ...this.clock.environment },
+      env: this.clock.environment,
     });
-    closeSync(log);
     this.#processes.set(
       id,
       child.once('exit', () => this.#processes.delete(id)),

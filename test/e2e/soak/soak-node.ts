@@ -6,6 +6,7 @@ import { createInterface } from 'node:readline';
 import { fixedSemiSpaceFlags } from '../../../src/program/process-flags.ts';
 import type { TemporaryCluster } from '../../../src/testing/temporary-cluster.ts';
 import { startCommand, type RunningCommand } from '../run-command.ts';
+import { serveArgs } from '../serve-process.ts';
 import { replyPrefix, type ProcessUsage } from './usage-probe.ts';
 
 export interface Usage extends ProcessUsage {
@@ -15,7 +16,7 @@ export interface Usage extends ProcessUsage {
 const probePath = join(import.meta.dirname, 'usage-probe.ts');
 const weekMs = 7 * 86_400_000;
 
-export class ProbedNode {
+export class SoakNode {
   readonly #id: string;
   readonly #folder: string;
   readonly #command: RunningCommand;
@@ -24,9 +25,8 @@ export class ProbedNode {
   constructor(cluster: TemporaryCluster, id: string) {
     this.#id = id;
     this.#folder = cluster.dataDirectory(id);
-    const serve = ['serve', '--id', id, '--config', cluster.local.configPath, '--data-dir', this.#folder];
     const nodeOptions = [...fixedSemiSpaceFlags, '--expose-gc', '--import', probePath];
-    this.#command = startCommand(serve, { nodeOptions, boundMs: weekMs });
+    this.#command = startCommand(serveArgs(cluster, id), { nodeOptions, boundMs: weekMs });
     const { stdout } = this.#command.child;
     if (stdout === null) throw new Error('expected the output of the node to be a pipe');
     createInterface({ input: stdout }).on('line', (line) => {
