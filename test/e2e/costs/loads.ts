@@ -1,5 +1,7 @@
 /** The requests whose cost is counted. A read finds the keys that an earlier write has stored. */
 
+import { encodeCommand } from '../../../src/tools/redis-migration/resp.ts';
+
 export interface Load {
   readonly title: string;
   /** Requests sent in one packet. */
@@ -63,5 +65,5 @@ export const loads = {
 let nextTtlSeconds = 86_400;
 
 function encode(...args: readonly string[]): string {
-  return `*${args.length}\r\n${args.map((argument) => `$${argument.length}\r\n${argument}\r\n`).join('')}`;
+  return encodeCommand(args).toString();
 }

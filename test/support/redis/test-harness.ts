@@ -11,6 +11,7 @@ import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
 import { createDeferred } from '../../../src/core/async/deferred.ts';
 import { replyEnd } from '../../../src/sim/clients/reply-framing.ts';
+import { encodeCommand } from '../../../src/tools/redis-migration/resp.ts';
 import { parseReply, splitArgs } from './command-keys.ts';
 import { withGroups } from '../frontends/grouped-node.ts';
 import { MemoryNode } from '../frontends/memory-node.ts';
@@ -102,11 +103,7 @@ export async function startRedisHarness(
 
 /** Encodes a request as a RESP array of bulk strings, as client libraries do. */
 export function multibulk(...args: readonly (string | Uint8Array)[]): Buffer {
-  const parts = args.flatMap((arg) => {
-    const bytes = Buffer.from(arg);
-    return [Buffer.from(`$${bytes.length}\r\n`), bytes, Buffer.from('\r\n')];
-  });
-  return Buffer.concat([Buffer.from(`*${args.length}\r\n`), ...parts]);
+  return encodeCommand(args);
 }
 
 /** A TCP client that sends arbitrary bytes. */
