@@ -20,7 +20,7 @@ export interface OtherRelease {
   readonly serveCaches: typeof startCaches;
 }
 
-/** The compatibility levels of the two previous releases, which are guaranteed to interoperate with this release. */
+/** The two previous compatibility levels. The last release of each is guaranteed to interoperate with this release. */
 export const supportedEarlierLevels: readonly number[] = [latestLevel - 2, latestLevel - 1];
 
 /**

@@ -1,14 +1,14 @@
 /**
  * The invariants that are checked in every state of the register model. They formalise docs/reference/guarantees.md for one key.
  *
- * - G1: Atomic updates and majority reads are linearizable. So are plain writes stored by a quorum, except that they may lose to a plain
+ * - I1: Atomic updates and majority reads are linearizable. So are plain writes stored by a quorum, except that they may lose to a plain
  *   write with a later timestamp. A write that got no reply, or was acknowledged only because of hints, may take effect later, but at
  *   most once.
- * - G2: Once its hints have been replayed, an acknowledged plain write has taken effect, or has lost to a client's write with a later
+ * - I2: Once its hints have been replayed, an acknowledged plain write has taken effect, or has lost to a client's write with a later
  *   timestamp. The winner may be an atomic update that never saw the plain write.
- * - G3: A delete does not lose to a later update that changes only the expiry, unless a later `SET`'s hint replaced the delete's hint
+ * - I3: A delete does not lose to a later update that changes only the expiry, unless a later `SET`'s hint replaced the delete's hint
  *   (rules W3 and W5 of docs/internals/consensus.md).
- * - G4: Once a client has seen a write, no write with an earlier timestamp replaces it.
+ * - I4: Once a client has seen a write, no write with an earlier timestamp replaces it.
  *
  * They are stated in terms of what clients see. In any state, a new Paxos round could run uncontended on any prepare quorum, and would
  * return the highest version in that quorum. So that version must be consistent with all replies so far.
@@ -62,7 +62,7 @@ function findBase(quorum: readonly Replica[], rules: Rules): Version | undefined
 }
 
 /**
- * Checks G1: linearizability. A write that was acknowledged only because of its hint is treated as having no reply. Once an eviction cutoff
+ * Checks I1: linearizability. A write that was acknowledged only because of its hint is treated as having no reply. Once an eviction cutoff
  * is set, an eviction may occur at any point in the order.
  */
 function checkLinearizability(
@@ -73,7 +73,7 @@ function checkLinearizability(
   if (cutoffMs > 0) operations.push({ after: 0, isAnswered: false, apply: () => '' });
   return isLinearizable(operations, values)
     ? undefined
-    : 'No order of the commands explains that and their answers (G1).';
+    : 'No order of the commands explains that and their answers (I1).';
 }
 
 function toOperation(
@@ -99,7 +99,7 @@ export function valueAfter({ name, command }: Pick<Actor, 'name' | 'command'>, v
 }
 
 /**
- * Checks G2 and G3: an acknowledged write is not lost. They apply only once the write's hint has been deleted, along with any later hint
+ * Checks I2 and I3: an acknowledged write is not lost. They apply only once the write's hint has been deleted, along with any later hint
  * that replaced it.
  */
 function findLostWrite(
@@ -114,19 +114,19 @@ function findLostWrite(
     );
     if (later.some(({ holdsHint }) => holdsHint)) continue;
     if (result.changedAt < write.wallMs)
-      return `The acknowledged ${command} of ${name} is lost to an earlier write (G2).`;
-    // If a later SET has replaced the DEL's hint, G3 does not apply, because that SET may itself lose to an EXPIRE.
+      return `The acknowledged ${command} of ${name} is lost to an earlier write (I2).`;
+    // If a later SET has replaced the DEL's hint, I3 does not apply, because that SET may itself lose to an EXPIRE.
     const isReplaced = later.some((other) => other.write !== write && other.command === 'SET');
     if (command === 'DEL' && !isReplaced && result.value !== '' && result.valueChangedAt < write.wallMs)
-      return `The acknowledged DEL of ${name} is lost to an EXPIRE (G3).`;
+      return `The acknowledged DEL of ${name} is lost to an EXPIRE (I3).`;
   }
   return undefined;
 }
 
-/** Checks G4: once a client has seen a write, no write with an earlier timestamp replaces it. */
+/** Checks I4: once a client has seen a write, no write with an earlier timestamp replaces it. */
 function findUndoneWrite({ observedAt }: State, result: ReadResult): string | undefined {
   return result.changedAt < observedAt
-    ? 'An earlier write has replaced one that a client has seen (G4).'
+    ? 'An earlier write has replaced one that a client has seen (I4).'
     : undefined;
 }
 
