@@ -80,6 +80,14 @@ test('a command fails over only if it reads, or was certainly not applied', asyn
   }
 });
 
+test('the client treats every read-only command as a read', () => {
+  const reads = commands.filter(({ flags }) => flags.includes('readonly'));
+  assert.deepEqual(
+    reads.map(({ name }) => name).filter((name) => !readCommands.has(name)),
+    [],
+  );
+});
+
 test('no command that the client treats as a read writes, and the client knows which commands write key by key', () => {
   const writes = commands.filter(({ flags }) => flags.includes('write'));
   assert.deepEqual(
