@@ -4,6 +4,9 @@
  *
  * A node that dies leaves the outcome of each write in flight unknown. So a node gets one batch at a time, of at most `concurrencyMax`
  * writes. Single requests may go to any node, so they count toward that limit, and batches do not overlap while there are any.
+ *
+ * Keys go singly if they have a condition or a large value, if the call has few keys or a short timeout, or if `get` or `put` is
+ * overridden. So do writes through an HTTP proxy, and all keys for 30 s after an address has refused or lost a batch.
  */
 
 import { isBatchable, sendBatch } from './batch-request.ts';

@@ -6,6 +6,10 @@
  *   mini-dynamo-running-dev-<random>/node.pid    its process (`pid-file.ts`), written last
  *
  * An entry counts only while its process runs. So one that a killed `dev` left behind has no effect, even if the pid is reused.
+ *
+ * A command finds a `dev` only with the same user and `TMPDIR`. It prefers `nodes.json` if several `dev` commands run in its folder, or if
+ * another local cluster is running. `status` also prefers a `nodes.json` that lists another machine. Two `dev` commands cannot share a
+ * `--keep` folder at the same time.
  */
 
 import { lstat, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';

@@ -4,6 +4,9 @@
  * The two ends learn at different times that the connection has opened or closed, so an end may send frames that never arrive. The
  * handshake applies the rules of real nodes, at the same steps as `protocol/handshake/handshake.ts`. Its messages are not encoded, and
  * either end may dial.
+ *
+ * Unlike real nodes, the ends compare compatibility levels instead of protocol versions, and a node without a cluster id accepts a
+ * connection without waiting for its first probe.
  */
 
 import type { NodeId } from '../../core/config.ts';

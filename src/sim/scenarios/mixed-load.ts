@@ -6,6 +6,13 @@
  * This is the main workload of the `mixed-writes` scenario. If the plan's `mixedKeys` is above 0, other scenarios run it as an additional
  * workload, on separate keys. The checker (`only-later-writes-win.ts`) uses only the replies that clients received. Transactions
  * on further keys (`marker-workload.ts`) check that no request takes effect in part, or after it was refused.
+ *
+ * Only the guarantees that apply to a run are checked. These are left out:
+ *
+ * - the freshness of quorum reads until the cluster converges, if R is below a majority or hints count towards W;
+ * - the survival of writes at `w=1`, if a disk is lost;
+ * - the timestamp order of writes, if clocks jump by hours;
+ * - the mutual exclusion of locks, if a clock jumps forwards.
  */
 
 import type { NodeConfig } from '../../core/config.ts';

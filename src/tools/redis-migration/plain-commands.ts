@@ -5,6 +5,12 @@
  * they are. Their state is kept here, and each entry carries the database, login and `WATCH` that apply to it.
  *
  * The number of an entry depends only on the file, not on what the node refuses, so that `--from` means the same in every run.
+ *
+ * - `SELECT` cannot switch databases inside `MULTI` or after `WATCH`. After such a `SELECT`, or an invalid database, commands are refused
+ *   until the next valid `SELECT`.
+ * - `AUTH` and `HELLO` abort an open transaction. `RESET` returns to the credentials of `import`.
+ * - `QUIT` ends the import, and a command after it is reported.
+ * - `CLIENT REPLY`, and `HELLO` without `AUTH`, change only the replies, and are skipped. `MONITOR` and the `SUBSCRIBE` family are refused.
  */
 
 import { StoreError } from '../../core/errors.ts';

@@ -1,6 +1,9 @@
 /**
  * Sends the transactions of a plain file of commands. A transaction with a command that the node refuses to queue writes nothing. A
  * transaction that exceeds the node's limits is committed in parts, and is then not atomic.
+ *
+ * After a lost connection, a transaction is resent only if that is harmless, as with `HSET` and `SADD`. A transaction after `WATCH` is
+ * never split, and is refused if the import reconnected or resumed in between.
  */
 
 import type { Args } from '../../frontends/redis/command/command-args.ts';

@@ -6,6 +6,14 @@
  *
  * A client that has given up may have flushed and written through another node. Its flush then continues in the background, and spares every
  * key that has changed since the start. Any failure ends a flush, and so does the end of its node.
+ *
+ * A background flush skips keys that keep siblings or are active-active, since they have no atomic delete. It may also spare keys that were
+ * imported in the 10 s before its start, and keys in a key group that a cache has renewed since. A flush that was forwarded to another
+ * region also moves to the background after 90 s. One that arrived at a stalled or overloaded node, and has deleted nothing, does not
+ * continue.
+ *
+ * The closed connection's later commands run after the flush. They are dropped if a later flush has superseded this one (flush-queue.ts),
+ * or if the node stalled or was overloaded. A further flush among them shares its start, so `FLUSHDB; SET a 1; FLUSHDB` then keeps `a`.
  */
 
 import type { RequestTimeline } from '../../../core/latency/request-timeline.ts';

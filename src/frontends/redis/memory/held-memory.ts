@@ -3,6 +3,10 @@
  * limit cannot do this: it is checked only after a run, and a run may hold far more than it writes.
  *
  * A run that exceeds a limit is aborted before anything is proposed. It never waits for memory, because it holds its keys.
+ *
+ * Besides its content, a key that is read counts about 0.8 kB, even if it is missing. A changed string counts 1.3 kB, a collection 1.7 kB,
+ * and a stream 5 kB. A new element adds 0.5 kB, but 1 kB in a sorted set and 0.2 kB in a list. A key that a script lists counts 0.1 kB.
+ * What a run overwrites or removes again stops counting. Of a large stored collection, only the changed pages count.
  */
 
 import { StoreError } from '../../../core/errors.ts';

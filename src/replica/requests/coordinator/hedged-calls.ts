@@ -3,6 +3,13 @@
  *
  * Their replies may be large, so a late reply says little about its sender. Unlike the reads of read-fan-out.ts, these calls are therefore
  * hedged late, use no hedge budget, and never count against a peer. They only follow the ranks of peer-suspicion.ts.
+ *
+ * - A scan needs R authoritative replies per partition. It waits 20 ms for further replies, which often save a step.
+ * - The list of key prefixes needs all but W − 1 members, and sending pages needs an accept quorum. Both wait 20 ms for the rest.
+ * - Records and pages that are 200 ms overdue are fetched from other nodes. That delay grows if all peers are slow, so that overload causes
+ *   no hedges.
+ *
+ * Subscriptions, client tracking and subscriber counts concern every node, so they wait for each with a timeout instead.
  */
 
 import type { NodeId } from '../../../core/config.ts';
