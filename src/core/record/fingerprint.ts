@@ -11,6 +11,8 @@
  * cannot tell).
  *
  * Words are signed, here and in token lists, because V8 would allocate numbers of 2^31 or more on the heap.
+ *
+ * Two versions from different coordinators with the same timestamp and the same checksum would be treated as equal.
  */
 
 import { outOfRange } from '../errors.ts';

@@ -3,6 +3,12 @@
  *
  * A client's pipelined requests arrive together, and on a busy node many connections have input in the same tick. One RPC to each peer then
  * carries all their requests. This adds no latency, since RPCs are sent at the end of the tick anyway.
+ *
+ * The timers, promises and messages of a request cost more than its storage operations. Batching only the messages would leave half of that
+ * cost. Waiting for more requests would delay an idle node, and a busy one has enough. Outcomes stay per key, because a replica with a full
+ * disk or a wrong clock refuses only some records.
+ *
+ * A message has at most 128 keys and 48 KiB. A request that is large, is traced or has its own timeout gets its own message.
  */
 
 import { limits } from '../../core/limits.ts';
