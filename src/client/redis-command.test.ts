@@ -80,11 +80,11 @@ test('a command fails over only if it reads, or was certainly not applied', asyn
   }
 });
 
-test('the client treats every read-only command as a read', () => {
+test('the client treats every read-only command as a read, except those with a STORE option', () => {
   const reads = commands.filter(({ flags }) => flags.includes('readonly'));
   assert.deepEqual(
     reads.map(({ name }) => name).filter((name) => !readCommands.has(name)),
-    [],
+    ['georadius', 'georadiusbymember'],
   );
 });
 
