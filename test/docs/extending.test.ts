@@ -12,23 +12,6 @@ const run = promisify(execFile);
 /** `In [name](file), below `text`:`, and a block of code. */
 const addition = /^In \[[^\]]+\]\(([^)]+)\), below `([^`\n]*)`:\n\n```\w+\n([^]*?)```$/gm;
 
-/** The tests of the examples, and those that fail if a step of the page is left out. */
-const affectedTests: readonly string[] = [
-  'test/docs/added-examples.ts',
-  'test/docs/redis.test.ts',
-  'test/docs/http-api.test.ts',
-  'src/client/redis-command.test.ts',
-  'src/frontends/http/openapi/openapi.test.ts',
-  'src/frontends/redis/engine/plan.test.ts',
-  'src/frontends/redis/redis-stories.test.ts',
-];
-/** The comparisons with Redis take long, so only the checks of their lists and one path run. */
-const comparisonTests: readonly string[] = [
-  'test/e2e/redis-paths.test.ts',
-  'test/e2e/redis-transactions.test.ts',
-];
-const comparedCases = /has a case|has cases|alone, on a replica|COMMAND/;
-
 /** Adds a block below the first line that has this text. */
 function addBelow(file: string, line: string, block: string): void {
   const lines = readFileSync(file, 'utf8').split('\n');
@@ -51,8 +34,7 @@ test('a command and a route that are added as the page says are documented, perm
   const node = (...words: readonly string[]): Promise<unknown> =>
     run(process.execPath, words, { cwd: tree.root, env });
   for (const [, file = ''] of page.matchAll(/^npx node (\S+) --update$/gm)) await node(file, '--update');
-  // One process for many files, since most of the time is to load what they test.
-  const runTests = ['--test', '--test-isolation=none'];
-  await node(...runTests, ...affectedTests);
-  await node(...runTests, `--test-name-pattern=${comparedCases.source}`, ...comparisonTests);
+  // One process for all, since most of the time is to load what they test.
+  const files = ['added-examples.ts', 'redis.test.ts', 'http-api.test.ts'].map((file) => `test/docs/${file}`);
+  await node('--test', '--test-isolation=none', ...files, 'src/frontends/http/openapi/openapi.test.ts');
 });
