@@ -120,7 +120,7 @@ function createWorkerRequests(
     ({ id, node }) => id === config.id && node !== undefined,
   );
   if (!isWorker) return undefined;
-  return new WorkerRequests({
+  const workers = new WorkerRequests({
     ...{ clock, observer, transport, serialStart, replicasOf, epochState },
     incarnation: identity.incarnation,
     health: liveness.health,
@@ -128,6 +128,8 @@ function createWorkerRequests(
     clockReading: () => nodeClock.advertisedTimestamp,
     stallDetector: () => pipeline().coordinator.stallDetector,
   });
+  nodeClock.freezeDetector.subscribe(() => workers.onFreeze());
+  return workers;
 }
 
 function createServingGate({

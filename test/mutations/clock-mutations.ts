@@ -247,6 +247,22 @@ export const clockMutations: readonly Mutation[] = [
     file: 'src/replica/requests/admission/stall-detector.ts',
     find: 'this.#seenFreezeCount) this.#checkForStall();',
     replace: 'Infinity) this.#checkForStall();',
+    tests: ['src/replica/requests/admission/stall-detector.test.ts'],
+  },
+  {
+    name: 'wake-workers-decline',
+    guarantee: 'a thawed worker declines the updates that another one has forwarded unawares (B6)',
+    file: 'src/replica/workers/worker-requests.ts',
+    find: '!isThawing',
+    replace: 'true',
+    tests: ofSleeps,
+  },
+  {
+    name: 'wake-workers-drop',
+    guarantee: 'a thawed worker drops the forwarded updates that it has accepted unawares (B6)',
+    file: 'src/replica/workers/worker-requests.ts',
+    find: 'this.#requests.onPeerLost({ id, incarnation })',
+    replace: 'void id',
     tests: ofSleeps,
   },
   {

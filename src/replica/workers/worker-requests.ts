@@ -73,6 +73,8 @@ interface WorkerRequestsOptions {
  * sender can tell. The limit equals the shortest stall that a worker detects for its own clients.
  */
 const transitMsMax = 250;
+/** For this long after a freeze, the other workers may not have found it, and so may forward the updates of clients that gave up. */
+const thawMs = 1_000;
 /** How long a stopping worker waits for the forwarded updates that it is running. */
 const drainMsMax = 2_000;
 
@@ -92,6 +94,7 @@ export class WorkerRequests implements WorkersApi {
   /** The number of requests from other workers that have no reply yet. */
   #servingCount = 0;
   #isStopping = false;
+  #thawedAtMs: number | undefined;
   #onIdle: (() => void) | undefined;
 
   constructor(options: WorkerRequestsOptions) {
@@ -148,8 +151,14 @@ export class WorkerRequests implements WorkersApi {
     send: (reply: Reply) => boolean,
   ): void {
     const isSupported = this.#options.epochState().placement.level >= featureLevels.workerForwarding;
+    const isThawing =
+      this.#thawedAtMs !== undefined && this.#options.clock.monotonicNow() < this.#thawedAtMs + thawMs;
     const isAccepted =
-      isSupported && !this.#isStopping && ageMs <= transitMsMax && this.#peerWorkers.has(from.id);
+      isSupported &&
+      !this.#isStopping &&
+      !isThawing &&
+      ageMs <= transitMsMax &&
+      this.#peerWorkers.has(from.id);
     const pendingReply = this.#requests.handleRequest(
       from,
       request,
@@ -180,6 +189,15 @@ export class WorkerRequests implements WorkersApi {
   onDisconnected(peer: PeerIncarnation): void {
     this.#rpc.onDisconnected(peer);
     this.#requests.onPeerLost(peer);
+  }
+
+  /** Drops the other workers' updates that have not been proposed yet. Their clients may have given up during the freeze. */
+  onFreeze(): void {
+    this.#thawedAtMs = this.#options.clock.monotonicNow();
+    for (const id of this.#peerWorkers) {
+      const incarnation = this.#options.health.incarnationOf(id);
+      if (incarnation !== undefined) this.#requests.onPeerLost({ id, incarnation });
+    }
   }
 
   /** Stops waiting for workers that count as down. A frozen process keeps its connections open. */

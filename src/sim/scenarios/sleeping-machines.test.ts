@@ -21,9 +21,11 @@ const freeze: SleepCase = {
 };
 const ofAll = { who: 'all', wallLateMicros: undefined } as const;
 
-const cases: Record<string, Partial<SleepCase> & { readonly nodes?: number }> = {
+const cases: Record<string, Partial<SleepCase> & { readonly nodes?: number; readonly workers?: number }> = {
   'a freeze of 1.8 s': {},
   'a freeze of 1.8 s without messages [slow]': { losesMessages: true },
+  'a freeze of two workers [slow]': { workers: 2 },
+  'a freeze of two workers without messages [slow]': { workers: 2, losesMessages: true },
   'a freeze of a second in an idle cluster [slow]': { durationMicros: second },
   'a freeze while another node is down [slow]': { hasMachineDown: true },
   'a freeze of 4 s under load [slow]': { durationMicros: 4 * second, isBusy: true },
@@ -33,9 +35,9 @@ const cases: Record<string, Partial<SleepCase> & { readonly nodes?: number }> = 
   'a suspend of all nodes for a night [slow]': { ...ofAll, kind: 'suspend', durationMicros: 28_800 * second },
 };
 
-for (const [title, { nodes = 3, ...sleep }] of Object.entries(cases)) {
+for (const [title, { workers = 1, nodes = 3 * workers, ...sleep }] of Object.entries(cases)) {
   test(`requests succeed, locks have one holder and old writes lose after ${title}`, async () => {
-    const plan = { ...sleepingMachines.adaptPlan(benchmarkPlan), nodes, workers: 1 };
+    const plan = { ...sleepingMachines.adaptPlan(benchmarkPlan), nodes, workers };
     const run = { plan, openStore: createStoreOpener(plan), history: new History() };
     await inMacrotask(() =>
       runWorld({ seed: 1, sleepMicrosMax: sleep.durationMicros }, async (world) => {

@@ -149,3 +149,12 @@ test('a disconnected client that has sent input since the stall is spared', () =
   });
   assert.deepEqual(drops, [true, false]);
 });
+
+test('a freeze drops the write of a client that seemed to have left at once, without waiting for the next check', () => {
+  const nodeClock = { freezeDetector: { freezeCount: 0 } };
+  const stallDetector = new StallDetector({ clock: new ManualClock(), observer: silentObserver, nodeClock });
+  const presence = Object.assign(new ClientPresence(), { hasLeftAtOnce: true });
+  assert.equal(stallDetector.dropIfAbandoned({ isDisconnected: true, presence }), false);
+  nodeClock.freezeDetector.freezeCount++;
+  assert.equal(stallDetector.dropIfAbandoned({ isDisconnected: true, presence }), true);
+});
