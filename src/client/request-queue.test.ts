@@ -133,9 +133,9 @@ test('a batch that the queue refuses does not make later batches fall back to si
   const db = store.client(['http://a'], { queuedCallsMax: 1 });
   const keys = Array.from({ length: 100 }, (_, index) => `key${index}`);
   const errors = burst(65, (key) => db.put(key, 1));
-  for (const { error } of await db.getMany(keys)) assert.equal(error?.code, 'OVERLOADED');
+  for (const { error } of await db.getMany(keys)) assert.equal((error as StoreError).code, 'OVERLOADED');
   for (const { error } of await db.putMany(keys.map((key) => [key, 1])))
-    assert.equal(error?.outcome, 'not-applied');
+    assert.equal((error as StoreError).outcome, 'not-applied');
   assert.deepEqual(await store.run(errors), []);
   await store.run(db.getMany(keys));
   assert.equal(store.requests[65]?.url.pathname, '/keys/batch');

@@ -269,8 +269,8 @@ export const clockMutations: readonly Mutation[] = [
     name: 'wake-freeze-is-a-stall',
     guarantee: 'a write that was abandoned during a freeze replaces no newer one (B6)',
     file: 'src/replica/requests/admission/stall-detector.ts',
-    find: 'this.#freezeDetector.freezeCount > this.#seenFreezeCount',
-    replace: 'false',
+    find: 'wasFrozen = this.#freezeDetector.freezeCount > this.#seenFreezeCount',
+    replace: 'wasFrozen = false',
     tests: ofSleeps,
   },
   {
