@@ -2,7 +2,7 @@
 
 import { joinBatch } from './bulk-call.ts';
 import { isConditionalWrite, toPost } from './conditional-write.ts';
-import type { ClientSession, ClientResponse } from './failover.ts';
+import type { ClientRequest, ClientSession, ClientResponse } from './failover.ts';
 import type { Key } from './read-result.ts';
 import { encodeKey } from './key-path.ts';
 import type { DeleteOptions, RequestOptions } from './options.ts';
@@ -10,7 +10,7 @@ import type { DeleteOptions, RequestOptions } from './options.ts';
 export interface KeyRequest {
   readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE';
   readonly key: Key;
-  readonly options: RequestOptions & Pick<DeleteOptions, 'context'>;
+  readonly options: RequestOptions & Pick<DeleteOptions, 'context'> & Pick<ClientRequest, 'queueTicket'>;
   readonly query: Readonly<Record<string, number | bigint | undefined>>;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | string;
@@ -21,7 +21,7 @@ export interface KeyRequest {
 /** Sends a request for one key. Rejects like `ClientSession.send`, or with a `TypeError` if `fetch` cannot send the key. */
 export async function sendKeyRequest(session: ClientSession, request: KeyRequest): Promise<ClientResponse> {
   const { method, key, options, query, headers = {}, body, skipsQueue } = request;
-  const { mode, signal, timeoutMs } = options;
+  const { mode, signal, timeoutMs, queueTicket } = options;
   const parameters = Object.entries({ ...query, mode })
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => `${name}=${value ?? ''}`);
@@ -34,7 +34,18 @@ export async function sendKeyRequest(session: ClientSession, request: KeyRequest
   // because they replace only the siblings in that context.
   const isIdempotent =
     request.isIdempotent ?? (headers['If-Match'] !== undefined || options.context !== undefined);
-  const plain = { method, path, key, headers, body, signal, timeoutMs, isIdempotent, skipsQueue };
+  const plain = {
+    method,
+    path,
+    key,
+    headers,
+    body,
+    signal,
+    timeoutMs,
+    isIdempotent,
+    skipsQueue,
+    queueTicket,
+  };
   return await (joinBatch(session, plain) ?? session.send(isConditionalWrite(plain) ? toPost(plain) : plain));
 }
 

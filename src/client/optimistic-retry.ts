@@ -6,6 +6,7 @@ import { encodeKey } from './key-path.ts';
 import { sendKeyRequest } from './key-request.ts';
 import { acquireLease } from './update-leases.ts';
 import type { RequestOptions } from './options.ts';
+import type { QueueTicket } from './request-queue.ts';
 import { namingKey, StoreError, withOutcome } from './store-error.ts';
 import { parseStoredValue } from './stored-value.ts';
 import type { KeyRead } from './transaction.ts';
@@ -40,10 +41,12 @@ export async function retryOnConflict<Result>(
   { keys, access }: { readonly keys: readonly Key[]; readonly access: KeyAccess },
   { signal, timeoutMs }: Pick<RequestOptions, 'signal' | 'timeoutMs'>,
   readAndCompute: (remainingOptions: () => RequestOptions) => Promise<Attempt<Result>>,
+  queueTicket: QueueTicket = {},
 ): Promise<Result> {
   const deadline = session.deadlineAfter(timeoutMs);
   const remainingMs = (): number => session.remainingMs(deadline);
-  const remainingOptions = (): RequestOptions => ({
+  const remainingOptions = (): RequestOptions & { readonly queueTicket: QueueTicket } => ({
+    queueTicket,
     timeoutMs: Math.max(1, remainingMs()),
     ...(signal === undefined ? {} : { signal }),
   });

@@ -3,7 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { test } from 'node:test';
 
 import { VirtualStore } from '../../test/support/sim/virtual-store.ts';
-import type { StoreError } from './client.ts';
+import type { Client, StoreError } from './client.ts';
 
 /** Makes concurrent calls, and returns the errors of those that fail. */
 async function burst(count: number, call: (key: string) => Promise<unknown>): Promise<StoreError[]> {
@@ -172,4 +172,39 @@ test('without `queuedCallsMax`, the limit follows a round trip that grows from 1
     await db.put(key, 1, { timeoutMs: 3_000 });
   });
   assert.deepEqual(await store.run(errors), []);
+});
+
+test('`queuedCallsMax` accepts or refuses a transaction as a whole', async () => {
+  const store = new VirtualStore();
+  const db = store.client(['http://a'], { queuedCallsMax: 10 });
+  const keys = Array.from({ length: 100 }, (_, index) => `key${index}`);
+  const accepted = db.transact(keys, (transaction) => transaction.set('key0', 1));
+  const refused = db.transact(['a', 'b'], (transaction) => transaction.set('a', 1));
+  await store.run(
+    Promise.all([accepted, assert.rejects(refused, { code: 'OVERLOADED', outcome: 'not-applied' })]),
+  );
+  assert.equal(store.requests.length, keys.length + 1);
+});
+
+test('`queuedCallsMax` refuses no later request of a call, which would leave its outcome unknown', async () => {
+  const calls: Record<string, (db: Client, ifVersion: string) => Promise<unknown>> = {
+    put: (db, ifVersion) => db.put('key', 2, { ifVersion }),
+    update: (db) => db.update('key', () => 2),
+    once: (db) => db.once('id', [], (transaction) => transaction.set('other', 2)),
+  };
+  for (const [name, call] of Object.entries(calls)) {
+    const store = new VirtualStore();
+    const db = store.client(['http://a'], { queuedCallsMax: 1 });
+    const { version } = await store.run(db.put('key', 1));
+    let spike: Promise<unknown> | undefined;
+    store.travel = async ({ pathname }) => {
+      const isWrite = store.requests.at(-1)?.method !== 'GET';
+      await store.sleep(pathname.includes('spike') ? 1_000 : 5);
+      if (!isWrite || spike !== undefined) return;
+      spike = burst(400, (key) => store.sleep(Number(key) - 70).then(() => db.get('spike')));
+      throw new Error('the connection was reset');
+    };
+    await assert.doesNotReject(store.run(call(db, version)), name);
+    await store.run(spike ?? assert.fail('no write was sent'));
+  }
 });

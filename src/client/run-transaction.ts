@@ -14,6 +14,7 @@ import { trackMissingReads } from './missing-reads.ts';
 import { asNotApplied, readForUpdate, retryOnConflict, type Attempt } from './optimistic-retry.ts';
 import type { RequestOptions, TransactOptions } from './options.ts';
 import type { Key } from './read-result.ts';
+import type { QueueTicket } from './request-queue.ts';
 import { isolatesRequests } from './runtime.ts';
 import { createRedirectError, StoreError, withCause } from './store-error.ts';
 import { BufferedTransaction, type KeyRead } from './transaction.ts';
@@ -30,7 +31,7 @@ const batchesBySession = new WeakMap<ClientSession, ValidationBatches>();
 type Outcome<Result> = { readonly result: Result } | { readonly error: unknown };
 
 /** The state of one call of `transact` or `once`. A call of `once` may run several transactions. */
-export interface TransactionCall {
+export interface TransactionCall extends QueueTicket {
   /** The last error that the function has thrown. It becomes the `cause` if the call gives up. */
   lastError?: unknown;
 }
@@ -88,7 +89,7 @@ export async function runTransaction<Result>(
     };
     return { writtenKeys: transaction.writtenKeys, commit };
   };
-  const outcome = await retryOnConflict(session, { keys, access: 'unknown' }, options, attempt).catch(
+  const outcome = await retryOnConflict(session, { keys, access: 'unknown' }, options, attempt, call).catch(
     (error: unknown) => {
       throw error instanceof StoreError && call.lastError !== undefined
         ? withCause(error, call.lastError)

@@ -67,6 +67,7 @@ export class VirtualStore {
       signal?.addEventListener('abort', () => reject(new Error('aborted')));
       this.travel(url).then(resolve, reject);
     });
+    if (url.pathname === '/keys') return createResponse(204, {}, '');
     if (!url.pathname.startsWith('/kv/')) return createResponse(200, {}, '{"replies":[1],"delivered":0}');
     const key = decodeURIComponent(url.pathname.slice('/kv/'.length));
     if ((this.values.get(key)?.endsAtMs ?? 0) <= this.nowMs) this.values.delete(key);
