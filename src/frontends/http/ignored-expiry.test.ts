@@ -27,10 +27,25 @@ test('a route refuses an expiry that it would ignore, and accepts other paramete
     assert.match(await post(`${url}${path}?trace=ttl&next=%&w=3`, body), /^20/, path);
     assert.equal(await db.command('DEL', 'k'), 1);
   }
-  assert.match(
-    await post(`${url}/kv/k?ttl=5`, [], { 'Content-Range': 'items 1-1/2' }),
-    /^400 .*an append keeps/s,
-  );
+});
+
+test('an upload may repeat its TTL in each part, but an append cannot add one', async (t) => {
+  const { db, url } = await startClientHarness(t);
+  await db.command('RPUSH', 'source', 'a');
+  const part = await fetch(`${url}/kv/source`, { headers: { Accept: 'application/vnd.mini-dynamo.list' } });
+  const [body, type] = [await part.arrayBuffer(), { 'Content-Type': part.headers.get('content-type') ?? '' }];
+  const append = (key: string): Promise<Response> =>
+    fetch(`${url}/kv/${key}?ttl=60000`, {
+      method: 'POST',
+      body,
+      headers: { ...type, 'Content-Range': 'items 1-1/2' },
+    });
+  await fetch(`${url}/kv/copy?ttl=60000`, { method: 'PUT', body, headers: type });
+  assert.equal((await append('copy')).status, 204);
+  assert.ok(Number(await db.command('TTL', 'copy')) > 0);
+  const refused = await append('source');
+  assert.match(`${refused.status} ${await refused.text()}`, /^400 .*an append keeps/s);
+  assert.deepEqual([await db.command('LLEN', 'copy'), await db.command('LLEN', 'source')], [2, 1]);
 });
 
 test('an expiry applies in the path of a batched request, and in the query of a Redis command', async (t) => {

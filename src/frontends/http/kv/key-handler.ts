@@ -271,10 +271,6 @@ export class KeyHandler {
   ): void {
     const { requestHeaders: headers } = exchange;
     if (headers['content-range'] !== undefined) {
-      if (request.ttlMs !== undefined)
-        throw badRequest(
-          'query parameter "ttl" is not valid with Content-Range; an append keeps the expiry of the key',
-        );
       const contentType = parseContentType(headers);
       return void receiveAndWrite(exchange, this.#options, (value) =>
         this.#rangeHandler.append(exchange, {

@@ -43,14 +43,17 @@ type FoundRead = Extract<ReadOutcome, { readonly kind: 'found' }>;
 
 /**
  * The outcome of an append. `duplicate`: the items were already appended. `mismatch`: the key does not hold the earlier parts of the collection.
+ * `no-expiry`: the request has a TTL, but the key would never expire.
  */
-type AppendResult = 'added' | 'duplicate' | 'mismatch';
+type AppendResult = 'added' | 'duplicate' | 'mismatch' | 'no-expiry';
 
 /** A chunk of a collection that a client sends to be appended. */
 interface AppendRequest {
   readonly chunk: Collection;
   readonly itemRange: { readonly start: number; readonly end: number };
   readonly originalVersion: Dot | undefined;
+  /** An upload may repeat the TTL of its first part in the others. */
+  readonly hasTtl: boolean;
 }
 
 /** Maximum number of versions cached for range reads in progress. Each takes a few kilobytes. */
@@ -141,7 +144,10 @@ export class RangeHandler {
   }
 
   /** Appends the items in the body to the collection. */
-  async append(exchange: KeyRequestContext, request: PutRequest): Promise<void> {
+  async append(
+    exchange: KeyRequestContext,
+    request: PutRequest & { readonly ttlMs?: number | undefined },
+  ): Promise<void> {
     const { value, contentType = '', originalVersion } = request;
     const itemRange = parseContentRange(exchange.requestHeaders);
     const chunk = decodeCollection({ value, contentType });
@@ -151,11 +157,15 @@ export class RangeHandler {
       );
     }
     const operation = singleKeyOperation(request, (current) =>
-      this.#decideAppend(current, { chunk, itemRange, originalVersion }),
+      this.#decideAppend(current, { chunk, itemRange, originalVersion, hasTtl: request.ttlMs !== undefined }),
     );
     const outcome = await runAtomicUpdate(this.#store, exchange, operation);
     if (outcome?.kind !== 'done') return;
     const { result, dot } = outcome;
+    if (result === 'no-expiry')
+      throw badRequest(
+        'query parameter "ttl" would be ignored: an append keeps the expiry of the key, which has none',
+      );
     // A client that retries after a lost reply gets 204 without an `ETag`.
     if (result !== 'mismatch')
       return exchange.send(204, versionHeaders(result === 'added' ? dot : undefined, outcome));
@@ -169,7 +179,7 @@ export class RangeHandler {
 
   #decideAppend(
     current: CurrentValue | undefined,
-    { chunk, itemRange, originalVersion }: AppendRequest,
+    { chunk, itemRange, originalVersion, hasTtl }: AppendRequest,
   ): Decision<AppendResult> {
     const mismatch = { mutation: { kind: 'keep' }, result: 'mismatch' } as const;
     if (current === undefined) return mismatch;
@@ -181,6 +191,7 @@ export class RangeHandler {
       (current.isImportedFrom?.(originalVersion) ?? compareWriteTimes(dot, originalVersion) === 0);
     const { size } = value;
     if (!isSameSource || size < itemRange.start) return mismatch;
+    if (hasTtl && expiresAtMs === 0) return { ...mismatch, result: 'no-expiry' };
     const extendsGroups = chunk.kind === 'stream' && chunk.size === 0;
     if (!extendsGroups && size >= itemRange.end) return { ...mismatch, result: 'duplicate' };
     if (!extendsGroups && size > itemRange.start) return mismatch;
