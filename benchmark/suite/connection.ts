@@ -15,8 +15,8 @@ import { NatsDialog } from './nats-dialog.ts';
 import { RedisDialog } from './redis-dialog.ts';
 
 const readBufferBytes = 64 * 1024;
-/** The default reply timeout. Pending requests fail with `timeout` if the socket is idle for this long. */
-const answerMsDefault = 30_000;
+/** The reply timeout. Pending requests fail with `timeout` if the socket is idle for this long. */
+const answerMs = 30_000;
 /** The delay before reconnecting after a failure, so that the client does not spin on a dead server. */
 const reconnectPauseMs = 20;
 
@@ -25,8 +25,6 @@ export interface ConnectionOptions {
   readonly url: URL;
   readonly payload: Payload;
   readonly keepValues?: boolean;
-  /** The reply timeout. */
-  readonly answerMs?: number | undefined;
 }
 
 export class Connection {
@@ -51,7 +49,7 @@ export class Connection {
   /** Opens the socket. Resolves to undefined on success, or to the reason for the failure. */
   open(): Promise<string | undefined> {
     return new Promise((resolve) => {
-      const { url, dialog, payload, keepValues = false, answerMs = answerMsDefault } = this.#options;
+      const { url, dialog, payload, keepValues = false } = this.#options;
       this.#dialog = openDialog(dialog, {
         url,
         payload,

@@ -31,17 +31,7 @@ export type Pace =
   /** Closed loop: the next operation starts as soon as the previous one completes. This measures a server's capacity. */
   | { readonly kind: 'closed' }
   /** Open loop: operations start on a schedule, regardless of replies. This measures the latency that users see at a given rate. */
-  | { readonly kind: 'open'; readonly perSecond: number; readonly timeouts?: ClientTimeouts };
-
-/** Settings for clients that time out and retry. Without these settings, clients wait for every reply and never retry. */
-export interface ClientTimeouts {
-  /** How long to wait for a free connection. */
-  readonly freeMs: number;
-  /** How long to wait for a reply before closing the connection. */
-  readonly answerMs: number;
-  /** The maximum number of attempts, including the first. */
-  readonly attemptsMax: number;
-}
+  | { readonly kind: 'open'; readonly perSecond: number };
 
 export interface LoadReport {
   /** The time from the end of the warm-up to the last measured reply. */

@@ -158,35 +158,6 @@ test('unanswered operations are counted when time is up', async () => {
   );
 });
 
-test('clients that time out retry as often as configured [slow]', async () => {
-  const timeouts = { answerMs: 60_000, freeMs: 60_000, attemptsMax: 2 };
-  const pace = { kind: 'open', perSecond: 100, timeouts } as const;
-  let asked = 0;
-  const refuse: RequestListener = (_, response) => {
-    asked += 1;
-    response.writeHead(503, { 'Content-Length': 0 }).end();
-  };
-  await withServer(refuse, async (url) => {
-    const report = await runLoad({ ...load, connections: 100, durationMs: 600, urls: [url], pace });
-    const meant = report.lateness?.count ?? 0;
-    assert.ok(asked > meant && asked <= 2 * meant, `${asked} requests for ${meant} operations`);
-    assert.equal(report.problems['status 503'], asked);
-  });
-});
-
-test('a request that times out closes its connection, and other requests find no free connection [slow]', async () => {
-  const timeouts = { answerMs: 200, freeMs: 50, attemptsMax: 2 };
-  const pace = { kind: 'open', perSecond: 400, timeouts } as const;
-  await withServer(
-    () => undefined,
-    async (url) => {
-      const { problems } = await runLoad({ ...load, durationMs: 800, urls: [url], pace, drainMs: 300 });
-      assert.ok((problems['timeout'] ?? 0) > 0);
-      assert.ok((problems['no free connection'] ?? 0) > 0);
-    },
-  );
-});
-
 test('filling retries when a server is overloaded', async () => {
   let busy = 3;
   const listener: RequestListener = (request, response) => {

@@ -6,8 +6,7 @@
  * presented as the latency that users see.
  *
  * In an open loop, operations are scheduled regardless of the server's progress, with exponentially distributed gaps that model independent
- * users. Latency is measured from the *scheduled* start, so it includes any wait for a free connection. Clients may time out and retry,
- * which makes an overload worse.
+ * users. Latency is measured from the *scheduled* start, so it includes any wait for a free connection.
  *
  * Timers have only millisecond resolution, so between operations the open loop blocks instead, for at most 0.1 ms at a time. It also
  * records how far it falls behind schedule.
@@ -24,8 +23,6 @@ import { Payload } from './payload.ts';
 const napMs = 0.1;
 /** The grace period for operations in flight at the end of the run. */
 const drainMsDefault = 10_000;
-/** The minimum pause between a failed attempt and the next; jitter makes it up to three times as long. */
-const retryPauseMs = 50;
 
 type Driver = (flow: OperationFlow, connections: readonly Connection[]) => Promise<Paced>;
 
@@ -40,10 +37,9 @@ interface Paced {
 export async function runLoad(spec: LoadSpec): Promise<LoadReport> {
   const payload = new Payload(spec.valueBytes);
   const { pace } = spec;
-  const answerMs = pace.kind === 'open' ? pace.timeouts?.answerMs : undefined;
   const connections = Array.from({ length: spec.connections }, (_, index) => {
     const url = new URL(spec.urls[index % spec.urls.length] ?? '');
-    return new Connection({ dialog: spec.dialog, url, payload, answerMs });
+    return new Connection({ dialog: spec.dialog, url, payload });
   });
   const flow = new OperationFlow(spec);
   const driver: Driver = pace.kind === 'closed' ? closedLoop(spec) : openLoop(spec, pace);
@@ -105,8 +101,7 @@ function closedLoop(spec: LoadSpec): Driver {
   };
 }
 
-function openLoop(spec: LoadSpec, { perSecond, timeouts }: Pace & { readonly kind: 'open' }): Driver {
-  const { freeMs = Infinity, attemptsMax = 1 } = timeouts ?? {};
+function openLoop(spec: LoadSpec, { perSecond }: Pace & { readonly kind: 'open' }): Driver {
   return (flow, connections) =>
     new Promise((resolve) => {
       const sleepCell = new Int32Array(new SharedArrayBuffer(4));
@@ -115,7 +110,7 @@ function openLoop(spec: LoadSpec, { perSecond, timeouts }: Pace & { readonly kin
         Array.from({ length: spec.pipeline }, () => connection),
       );
       const slots = free.length;
-      const waiting = new AttemptQueue();
+      const waiting = new Backlog();
       const startMs = performance.now();
       const countFromMs = startMs + spec.warmUpMs;
       const endMs = countFromMs + spec.durationMs;
@@ -124,26 +119,17 @@ function openLoop(spec: LoadSpec, { perSecond, timeouts }: Pace & { readonly kin
       let isCounting = false;
       let backlogMax = 0;
 
-      const begin = (attempt: Attempt): void => {
+      const begin = (meantMs: number): void => {
         const connection = free.pop();
-        if (connection === undefined) waiting.add(attempt);
-        else send(attempt, connection);
+        if (connection === undefined) waiting.add(meantMs);
+        else send(meantMs, connection);
       };
-      const send = (attempt: Attempt, connection: Connection): void => {
-        flow.run(connection, attempt.meantMs, (problem) => {
-          if (problem !== undefined) tryAgain(attempt);
+      const send = (meantMs: number, connection: Connection): void => {
+        flow.run(connection, meantMs, () => {
           const next = performance.now() > drainedMs ? undefined : waiting.take();
           if (next === undefined) free.push(connection);
           else send(next, connection);
         });
-      };
-      const tryAgain = ({ number }: Attempt): void => {
-        if (number === attemptsMax) return;
-        const retry = (): void => {
-          const meantMs = performance.now();
-          if (meantMs < endMs) begin({ meantMs, number: number + 1 });
-        };
-        setTimeout(retry, retryPauseMs * (1 + 2 * Math.random()));
       };
       const turn = (): void => {
         const nowMs = performance.now();
@@ -153,14 +139,10 @@ function openLoop(spec: LoadSpec, { perSecond, timeouts }: Pace & { readonly kin
         }
         while (dueMs <= nowMs && dueMs < endMs) {
           if (isCounting) recordLatency(lateness, nowMs - dueMs);
-          begin({ meantMs: dueMs, number: 1 });
+          begin(dueMs);
           dueMs += (-Math.log(1 - Math.random()) * 1_000) / perSecond;
         }
         backlogMax = Math.max(backlogMax, waiting.count);
-        for (const attempt of waiting.takeBefore(nowMs - freeMs)) {
-          flow.miss('no free connection');
-          tryAgain(attempt);
-        }
         const isDrained = dueMs >= endMs && free.length === slots;
         if (isDrained || nowMs > drainedMs) {
           flow.stopCounting();
@@ -176,39 +158,28 @@ function openLoop(spec: LoadSpec, { perSecond, timeouts }: Pace & { readonly kin
     });
 }
 
-interface Attempt {
-  readonly meantMs: number;
-  /** The attempt number, starting at 1. */
-  readonly number: number;
-}
-
-/** A FIFO queue of attempts that are waiting for a free connection. */
-class AttemptQueue {
-  #attempts: Attempt[] = [];
+/** A FIFO queue of the scheduled times of operations that are waiting for a free connection. */
+class Backlog {
+  #timesMs: number[] = [];
   #first = 0;
 
   get count(): number {
-    return this.#attempts.length - this.#first;
+    return this.#timesMs.length - this.#first;
   }
 
-  add(attempt: Attempt): void {
-    this.#attempts.push(attempt);
+  add(meantMs: number): void {
+    this.#timesMs.push(meantMs);
   }
 
-  take(): Attempt | undefined {
-    const attempt = this.#attempts[this.#first];
-    if (attempt === undefined) return undefined;
+  take(): number | undefined {
+    const meantMs = this.#timesMs[this.#first];
+    if (meantMs === undefined) return undefined;
     this.#first += 1;
-    if (this.#first * 2 > this.#attempts.length) {
-      this.#attempts = this.#attempts.slice(this.#first);
+    if (this.#first * 2 > this.#timesMs.length) {
+      this.#timesMs = this.#timesMs.slice(this.#first);
       this.#first = 0;
     }
-    return attempt;
-  }
-
-  /** Removes the attempts that were scheduled before this time. */
-  *takeBefore(timeMs: number): Generator<Attempt> {
-    while ((this.#attempts[this.#first]?.meantMs ?? Infinity) < timeMs) yield this.take() as Attempt;
+    return meantMs;
   }
 }
 

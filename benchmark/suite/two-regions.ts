@@ -8,23 +8,15 @@ import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import type { RunningServer } from '../server-process.ts';
 import { startVersion, type RunningStore } from './store-cluster.ts';
 
-export type RegionName = 'eu' | 'us';
-
-/** `urls` are those of `eu`. */
-export interface RunningRegions extends RunningServer, Readonly<Record<RegionName, RunningStore>> {
-  /** Moves the keys under the prefix from their home region to another region, or to `any`, and waits until the move has ended. */
-  moveKeys(from: RegionName, to: RegionName | 'any'): Promise<void>;
-}
-
 const movedWithinMs = 60_000;
 
-/** Starts the regions with `program`, and sets the home of the keys under `prefix`. The home of all other keys is `eu`. */
+/** Starts the regions with `program`, and sets the home of the keys under `prefix`. The home of all other keys is `eu`, which serves the load. */
 export async function startRegions(
   program: string,
   prefix: string,
   home: 'us' | 'any',
   sharedSettings: object = {},
-): Promise<RunningRegions> {
+): Promise<RunningServer> {
   const run = async ({ cluster }: RunningStore, ...words: string[]): Promise<string> =>
     (await promisify(execFile)(process.execPath, [program, ...words, ...cluster.local.cliArgs])).stdout;
   const nodes = (await findFreePorts(3)).map((port, at) => ({ id: `u${at + 1}`, addr: `127.0.0.1:${port}` }));
@@ -36,24 +28,23 @@ export async function startRegions(
     },
   );
   const stop = async (): Promise<void> => void (await Promise.all([eu.stop(), us.stop()]));
-  const moveKeys: RunningRegions['moveKeys'] = async (from, to) => {
-    const region = from === 'eu' ? eu : us;
-    const movedText = `Keys under ${prefix} ${to === 'any' ? 'are active-active' : `have the home region ${to}`}`;
+  const moveKeys = async (): Promise<void> => {
+    const movedText = `Keys under ${prefix} ${home === 'any' ? 'are active-active' : `have the home region ${home}`}`;
     let isAccepted = false;
     // The change is refused until the regions are in sync, and then takes a few seconds.
     const hasMoved = async (): Promise<boolean> => {
-      const change = isAccepted ? [] : ['--home', `${prefix}=${to}`];
-      const settings = await run(region, 'settings', ...change).catch(() => undefined);
+      const change = isAccepted ? [] : ['--home', `${prefix}=${home}`];
+      const settings = await run(eu, 'settings', ...change).catch(() => undefined);
       isAccepted ||= settings !== undefined;
       return settings?.includes(movedText) === true;
     };
     if (!(await waitUntil(hasMoved, { timeoutMs: movedWithinMs })))
-      throw new Error(`the home of the keys did not change to ${to}`);
+      throw new Error(`the home of the keys did not change to ${home}`);
   };
   try {
     await run(eu, 'regions', 'add', 'us', us.urls[0]?.host ?? '', '--here', 'eu');
-    await moveKeys('eu', home);
-    return { urls: eu.urls, pids: [...eu.pids, ...us.pids], stop, eu, us, moveKeys };
+    await moveKeys();
+    return { urls: eu.urls, pids: [...eu.pids, ...us.pids], stop };
   } catch (error) {
     await stop();
     throw error;

@@ -38,8 +38,7 @@ export function tuneHeap(): void {
  * Settings for glibc; other C libraries ignore them.
  *
  * By default glibc keeps raising its mmap threshold, so index tables end up on the malloc heap. Each resize then frees a table and
- * fragments that heap. After five million keys have been written, a fixed threshold lowers memory use from 63 to 51 bytes per key
- * (benchmark/memory-per-key.ts).
+ * fragments that heap. After five million keys have been written, a fixed threshold lowers memory use from 63 to 51 bytes per key.
  *
  * Index lookups access blocks of many MiB at random, so with 4 KiB pages most lookups miss the TLB. Huge pages for large blocks
  * save 6 to 8 % of the CPU time of a pipelined request.

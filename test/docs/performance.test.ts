@@ -8,7 +8,6 @@ import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 
-import { collectionResultsSchema, collectionsMarkdown } from '../../benchmark/collection-results.ts';
 import { formatNumber } from '../../benchmark/suite/html/number-text.ts';
 import { findExternalReferences, reportHtml } from '../../benchmark/suite/html/write-report.ts';
 import { readResults } from '../../benchmark/suite/results-file.ts';
@@ -26,11 +25,9 @@ const readme = new URL('../../README.md', import.meta.url);
 const comparison = new URL('../../docs/guides/comparison.md', import.meta.url);
 const goingLive = new URL('../../docs/operations/production.md', import.meta.url);
 const highAvailability = new URL('../../docs/operations/high-availability.md', import.meta.url);
-const benchmarks = new URL('../../benchmark/README.md', import.meta.url);
 const folder = new URL('../../benchmark/report/', import.meta.url);
 const report = new URL('index.html', folder);
 const tables = /(<!-- summary: .* -->\n\n)([^]*?)(\n<!-- end of summary -->)/;
-const collectionsTable = /\| command \| per second, .*\n(?:\|.*\n)+/;
 const reportBytesMax = 1024 * 1024;
 
 const results = readResults(fileURLToPath(new URL('results.json', folder)));
@@ -88,18 +85,6 @@ test('docs/reference/performance.md has the figures of the results file', () => 
     return;
   }
   assert.equal(tables.exec(text)?.[2], expected, 'node test/docs/performance.test.ts --update writes them');
-});
-
-test('benchmark/README.md has the figures of collections as they were measured', () => {
-  const text = readFileSync(benchmarks, 'utf8');
-  const measured: unknown = JSON.parse(readFileSync(new URL('collections.json', folder), 'utf8'));
-  const expected = collectionsMarkdown(collectionResultsSchema.parse(measured));
-  if (isUpdate)
-    writeFileSync(
-      benchmarks,
-      text.replace(collectionsTable, () => expected),
-    );
-  else assert.equal(collectionsTable.exec(text)?.[0], expected);
 });
 
 test('the README has the newest figures', () => {

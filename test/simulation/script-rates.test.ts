@@ -10,6 +10,8 @@ for (const [shape, layout, rateMin] of [
   ['take, own connections', 'three nodes', 170],
   ['add, undeclared', 'three nodes', 110],
   ['take, key from data', 'three nodes', 65],
+  ['take, key from data', 'one node', 500],
+  ['take, key from data', 'three nodes, key group', 800],
   ['limiter', 'three nodes', 70],
 ] as const) {
   test(`${shape}, through ${layout}: at least ${rateMin} scripts a second, and none fails [slow]`, async () => {

@@ -7,7 +7,7 @@ import { usualDelays, withTimedCluster } from './pipeline-latency.ts';
 const inFlightCount = 12;
 const requestCount = 96;
 
-export const layouts = ['three nodes', 'one node', 'three nodes, key group'] as const;
+type Layout = 'three nodes' | 'one node' | 'three nodes, key group';
 
 interface Shape {
   readonly connectionCount: number;
@@ -41,10 +41,7 @@ export const shapes = {
 } satisfies Record<string, Shape>;
 
 /** Resolves to the requests per simulated second. Rejects if one fails. */
-export function measureRate(
-  { connectionCount, toCommand }: Shape,
-  layout: (typeof layouts)[number],
-): Promise<number> {
+export function measureRate({ connectionCount, toCommand }: Shape, layout: Layout): Promise<number> {
   return withTimedCluster({ ...usualDelays, jitterMicros: 50 }, async (world, connect) => {
     const prefix = layout === 'three nodes, key group' ? '{q}:' : 'q:';
     const clients = Array.from({ length: connectionCount }, (_, index) =>
