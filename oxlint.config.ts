@@ -46,7 +46,7 @@ const exceptions = [
   'src/client/ring.ts',
 ];
 
-/** Tests and what they share (test/support) may import anything. */
+/** Tests and what they share (test/support) may import any layer. */
 const tests = ['**/*.test.ts', 'test/**/*.ts'];
 
 const time = 'time comes from the Clock port';
@@ -224,6 +224,22 @@ export default defineConfig({
         'typescript/no-unsafe-assignment': 'off',
         'typescript/no-unsafe-member-access': 'off',
         'typescript/unbound-method': 'off',
+      },
+    },
+    {
+      files: ['test/**', 'src/**/*.test.ts'],
+      rules: {
+        'no-restricted-imports': [
+          'error',
+          {
+            patterns: [
+              {
+                regex: '(^|/)benchmark/',
+                message: 'benchmarks import from tests: move what both need to test/support',
+              },
+            ],
+          },
+        ],
       },
     },
     {

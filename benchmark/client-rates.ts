@@ -20,11 +20,11 @@ import { Redis } from 'ioredis';
 import { connect, type Client, type KeyOutcome } from '../src/client/client.ts';
 import { mainPath } from '../src/program/process-flags.ts';
 import { findFreePorts } from '../src/server/local-cluster/free-ports.ts';
-import { ProcessRegistry, startServer, type RunningServer } from './server-process.ts';
-import { describeCpus } from './suite/machine.ts';
+import { ProcessRegistry, startServer, type RunningServer } from '../test/support/servers/server-process.ts';
+import { describeCpus } from '../test/support/figures/machine.ts';
 import { installVersion } from './suite/other-version.ts';
 import { readCpuSeconds } from './suite/process-stats.ts';
-import { computeSpread } from './suite/spread.ts';
+import { computeSpread } from '../test/support/figures/spread.ts';
 
 const loadNames = ['put', 'get', 'putMany', 'getMany'] as const;
 type Loads = Record<(typeof loadNames)[number], () => Promise<unknown>>;

@@ -27,7 +27,11 @@ import { parseArgs } from 'node:util';
 import { Redis } from 'ioredis';
 
 import { startKvrocks } from './kvrocks-process.ts';
-import { startBareServer, ProcessRegistry, type RunningServer } from './server-process.ts';
+import {
+  startBareServer,
+  ProcessRegistry,
+  type RunningServer,
+} from '../test/support/servers/server-process.ts';
 import {
   fillKeys,
   measureAlternately,

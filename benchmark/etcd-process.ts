@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process';
 
 import { findFreePorts } from '../src/server/local-cluster/free-ports.ts';
-import { startServer, fetchText, type RunningServer } from './server-process.ts';
+import { startServer, fetchText, type RunningServer } from '../test/support/servers/server-process.ts';
 
 /** The storage quota. With the default of 2 GiB, etcd would start rejecting writes during a long run. */
 const quotaBytes = 8 * 1024 ** 3;

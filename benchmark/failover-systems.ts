@@ -4,7 +4,7 @@ import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 import { findProgram } from '../scripts/test/environment.mjs';
-import { redisProgram } from './redis-process.ts';
+import { redisProgram } from '../test/support/servers/redis-process.ts';
 
 export const faults = ['killed', 'frozen', 'cut off'] as const;
 

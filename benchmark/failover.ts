@@ -14,8 +14,8 @@ import { parseArgs, promisify } from 'node:util';
 
 import { checkNamespaceSupport } from '../test/e2e/faults/network-namespace.ts';
 import { faults, systems, type CaseResult, type System } from './failover-systems.ts';
-import { redisVersion } from './redis-process.ts';
-import { describeCpus } from './suite/machine.ts';
+import { redisVersion } from '../test/support/servers/redis-process.ts';
+import { describeCpus } from '../test/support/figures/machine.ts';
 
 const { values } = parseArgs({
   options: { rounds: { type: 'string', default: '3' }, only: { type: 'string', default: '' } },

@@ -17,7 +17,7 @@ import { waitForReadiness } from '../src/testing/cluster-readiness.ts';
 import { TemporaryCluster } from '../src/testing/temporary-cluster.ts';
 import { heldLoads, type HeldLoad } from './limits/held-loads.ts';
 import { multibulk } from './limits/loads.ts';
-import { ProbedNode } from './many-keys/probed-node.ts';
+import { ProbedNode } from './limits/probed-node.ts';
 
 const { values: options } = parseArgs({
   options: {

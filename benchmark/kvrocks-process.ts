@@ -3,8 +3,8 @@
 import { spawnSync } from 'node:child_process';
 
 import { findFreePorts } from '../src/server/local-cluster/free-ports.ts';
-import { hasReplicas } from './redis-process.ts';
-import { startServer, type RunningServer } from './server-process.ts';
+import { hasReplicas } from '../test/support/servers/redis-process.ts';
+import { startServer, type RunningServer } from '../test/support/servers/server-process.ts';
 
 const host = '127.0.0.1';
 const replicaCount = 2;

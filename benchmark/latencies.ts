@@ -3,7 +3,7 @@
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
 
 import type { Latency } from './suite/results.ts';
-import { round } from './suite/spread.ts';
+import { round } from '../test/support/figures/spread.ts';
 
 /** The highest recordable latency: one day. */
 const highestUs = 86_400_000_000;

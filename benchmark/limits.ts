@@ -15,7 +15,7 @@ import { parseArgs } from 'node:util';
 import { TemporaryCluster } from '../src/testing/temporary-cluster.ts';
 import { marker, sendAndRead, sendUnread, type Outcome } from './limits/clients.ts';
 import { fillPipelines, createLoads, type Load } from './limits/loads.ts';
-import { ProbedNode } from './many-keys/probed-node.ts';
+import { ProbedNode } from './limits/probed-node.ts';
 
 const text = (value: string) => ({ type: 'string', default: value }) as const;
 const { values: options } = parseArgs({

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 
 import { findFreePorts } from '../src/server/local-cluster/free-ports.ts';
-import { startServer, type RunningServer } from './server-process.ts';
+import { startServer, type RunningServer } from '../test/support/servers/server-process.ts';
 
 const host = '127.0.0.1';
 const answerWithinMs = 2_000;

@@ -15,7 +15,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 
 import { findFreePortRange } from '../src/server/local-cluster/free-ports.ts';
-import { ProcessRegistry, type RunningServer } from './server-process.ts';
+import { ProcessRegistry, type RunningServer } from '../test/support/servers/server-process.ts';
 import {
   awaitAllStarts,
   fillKeys,

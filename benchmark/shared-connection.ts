@@ -14,12 +14,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 
-import { ProcessRegistry, type RunningServer } from './server-process.ts';
-import { describeCpus } from './suite/machine.ts';
+import { ProcessRegistry, type RunningServer } from '../test/support/servers/server-process.ts';
+import { describeCpus } from '../test/support/figures/machine.ts';
 import { installVersion } from './suite/other-version.ts';
 import type { Run } from './suite/results.ts';
 import { measureWebRequests, type WebLoad } from './suite/sections/web.ts';
-import { computeSpread } from './suite/spread.ts';
+import { computeSpread } from '../test/support/figures/spread.ts';
 import { awaitSettled, groups, startVersion } from './suite/store-cluster.ts';
 
 /** By cluster, and then by round. */

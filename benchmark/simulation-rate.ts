@@ -15,7 +15,7 @@ import { inMacrotask } from '../src/sim/kernel/drain.ts';
 import { benchmarkPlan } from '../test/support/sim/benchmark-plan.ts';
 import { runSeed } from '../src/sim/plans/run-seed.ts';
 import type { SwarmPlan } from '../src/sim/plans/swarm-plan.ts';
-import { computeSpread } from './suite/spread.ts';
+import { computeSpread } from '../test/support/figures/spread.ts';
 
 const { values } = parseArgs({
   options: {

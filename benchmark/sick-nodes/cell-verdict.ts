@@ -5,7 +5,7 @@
  * - for a client that chooses its node, a request that starts 5 s or more after the onset fails or takes over 1 s.
  */
 
-import { computeSpread } from '../suite/spread.ts';
+import { computeSpread } from '../../test/support/figures/spread.ts';
 
 export type Activity = `${'healthy' | 'routed' | 'sick'}/${string}`;
 

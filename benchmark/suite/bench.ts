@@ -1,13 +1,13 @@
 /** Helpers shared by all sections of the benchmark suite, including the main loop, which measures the servers alternately in rounds. */
 
-import type { RunningServer } from '../server-process.ts';
+import type { RunningServer } from '../../test/support/servers/server-process.ts';
 import type { Contestant, RunningContestant } from './contestants.ts';
 import type { LoaderPool } from './loader-pool.ts';
 import { measureRun, type RunSpec } from './measure-run.ts';
 import type { Mix } from './mix.ts';
 import type { Profile } from './profile.ts';
 import type { Point, Run } from './results.ts';
-import { computeSpread } from './spread.ts';
+import { computeSpread } from '../../test/support/figures/spread.ts';
 
 export interface Bench {
   readonly profile: Profile;

@@ -6,7 +6,7 @@
 import { randomInt } from 'node:crypto';
 import type { Redis } from 'ioredis';
 
-import { computeSpread, round } from './spread.ts';
+import { computeSpread, round } from '../../test/support/figures/spread.ts';
 import { redisClient, type RunningStore } from './store-cluster.ts';
 
 const listCount = 100;

@@ -7,8 +7,8 @@
 import { etcdVersion, startEtcd } from '../etcd-process.ts';
 import { kvrocksHint, kvrocksVersion, startKvrocks } from '../kvrocks-process.ts';
 import { natsVersion, startNats } from '../nats-process.ts';
-import { redisVersion, startDurableRedis, startRedis } from '../redis-process.ts';
-import type { RunningServer } from '../server-process.ts';
+import { redisVersion, startDurableRedis, startRedis } from '../../test/support/servers/redis-process.ts';
+import type { RunningServer } from '../../test/support/servers/server-process.ts';
 import manifest from '../../package.json' with { type: 'json' };
 import type { DialogSpec } from './dialog.ts';
 import { natsBucket } from './nats-dialog.ts';

@@ -9,7 +9,7 @@
 import { join } from 'node:path';
 
 import { writeReport } from './html/write-report.ts';
-import { describeCpus } from './machine.ts';
+import { describeCpus } from '../../test/support/figures/machine.ts';
 import { parseOptions, usage } from './options.ts';
 import { mergeResults, readResults, resultsToKeep, writeResults } from './results-file.ts';
 import { Suite } from './suite.ts';

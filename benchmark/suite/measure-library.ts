@@ -1,10 +1,10 @@
 /** Measures a load that a client library generates in this process, instead of the suite's load generators. */
 
 import { computePercentiles, type createLatencyHistogram } from '../latencies.ts';
-import type { RunningServer } from '../server-process.ts';
+import type { RunningServer } from '../../test/support/servers/server-process.ts';
 import { machineCpuSeconds, readCpuSeconds } from './process-stats.ts';
 import type { Run } from './results.ts';
-import { round as rounded } from './spread.ts';
+import { round as rounded } from '../../test/support/figures/spread.ts';
 
 export interface LibraryLoad {
   readonly round: number;

@@ -13,7 +13,7 @@ import type { LoaderPool, PooledLoad } from './loader-pool.ts';
 import { peerBytesBetween, measurePeerBytes, type PeerBytes } from './peer-bytes.ts';
 import { readCpuSeconds, machineCpuSeconds, readWrittenBytes } from './process-stats.ts';
 import type { Run } from './results.ts';
-import { round } from './spread.ts';
+import { round } from '../../test/support/figures/spread.ts';
 
 /** A `LoadSpec` without the protocol, the addresses and the key range for inserts. `measureRun` supplies those fields. */
 export type RunSpec = Omit<LoadSpec, 'dialog' | 'urls' | 'firstInserted'>;

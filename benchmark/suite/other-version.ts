@@ -5,7 +5,7 @@ import { existsSync, mkdtempSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 
 import type { Run } from './results.ts';
-import { round, computeSpread } from './spread.ts';
+import { round, computeSpread } from '../../test/support/figures/spread.ts';
 
 /** The runs of one load on this checkout and on the other server, in pairs of the same round. */
 export type Runs = Record<'fresh' | 'old', readonly Run[]>;

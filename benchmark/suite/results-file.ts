@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 
-import type { Cpus } from './machine.ts';
+import type { Cpus } from '../../test/support/figures/machine.ts';
 import { resultsSchema, sectionNames, type Results, type SectionName } from './results.ts';
 
 /** Reads a results file; undefined if it does not exist. Throws if its format is different. */

@@ -14,7 +14,7 @@ import { defaultQuorumFor } from '../../src/config/cluster-settings.ts';
 import { mainPath } from '../../src/program/process-flags.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
-import { fetchText, type RunningServer } from '../server-process.ts';
+import { fetchText, type RunningServer } from '../../test/support/servers/server-process.ts';
 import { clusterPids } from './process-stats.ts';
 
 /** The key groups that a new cluster's nodes file has by default. Benchmarks of independent keys use keys outside these groups. */

@@ -2,7 +2,7 @@
 
 import { availableParallelism } from 'node:os';
 
-import { ProcessRegistry } from '../server-process.ts';
+import { ProcessRegistry } from '../../test/support/servers/server-process.ts';
 import { awaitAllStarts, warmUp, type Bench } from './bench.ts';
 import { checkContestant } from './check-contestant.ts';
 import {
@@ -15,7 +15,7 @@ import {
   type RunningContestant,
 } from './contestants.ts';
 import { LoaderPool } from './loader-pool.ts';
-import { describeCommit, describeMachine } from './machine.ts';
+import { describeCommit, describeMachine } from '../../test/support/figures/machine.ts';
 import type { Options } from './options.ts';
 import { resultsFormat, type Results } from './results.ts';
 import { sections, sectionServers } from './sections/all.ts';

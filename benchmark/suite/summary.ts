@@ -6,7 +6,7 @@
 import { formatNumber } from './html/number-text.ts';
 import { comparisons, computeRatio } from './html/ratios.ts';
 import { publishedSections, type Point, type Results, type Run } from './results.ts';
-import { computeSpread, type Spread } from './spread.ts';
+import { computeSpread, type Spread } from '../../test/support/figures/spread.ts';
 
 export interface SummaryTable {
   /** The column titles. The first column holds the row names. */

@@ -13,9 +13,15 @@ import path from 'node:path';
 
 /** The globs of each suite. Slow files come first, so that all test processes finish at about the same time. */
 const suites = {
-  unit: ['test/!(e2e)/**/*.test.ts', 'src/sim/**/*.test.ts', '{src,benchmark}/**/*.test.ts'],
+  unit: [
+    'test/!(e2e)/**/*.test.ts',
+    'src/sim/**/*.test.ts',
+    'src/**/*.test.ts',
+    'benchmark/!(e2e)/**/*.test.ts',
+  ],
   e2e: [
-    'test/e2e/{applications,bench,client-failover,high-availability,lifecycle,members,old-disk,real-faults,redis-paths,runbooks,upgrade}.test.ts',
+    'benchmark/e2e/*.test.ts',
+    'test/e2e/{applications,client-failover,high-availability,lifecycle,members,old-disk,real-faults,redis-paths,runbooks,upgrade}.test.ts',
     'test/e2e/**/*.test.ts',
   ],
 };

@@ -18,7 +18,7 @@
 import { resolve } from 'node:path';
 import { isDeepStrictEqual, parseArgs } from 'node:util';
 
-import { describeCpus } from '../../benchmark/suite/machine.ts';
+import { describeCpus } from '../support/figures/machine.ts';
 import { checkNamespaceSupport } from '../e2e/faults/network-namespace.ts';
 import { applications, type Application } from './applications.ts';
 import { runScenario, type Outcome, type Run } from './run-scenario.ts';

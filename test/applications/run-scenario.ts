@@ -15,8 +15,8 @@ import { isDeepStrictEqual, promisify } from 'node:util';
 
 import { Redis } from 'ioredis';
 
-import { startRedis } from '../../benchmark/redis-process.ts';
-import { computeSpread } from '../../benchmark/suite/spread.ts';
+import { startRedis } from '../support/servers/redis-process.ts';
+import { computeSpread } from '../support/figures/spread.ts';
 import defaultSettings from '../../nodes.json' with { type: 'json' };
 import { pinnedRedisFolder } from '../../scripts/test/environment.mjs';
 import { callRouteOrUndefined } from '../../src/program/api-client/typed-request.ts';

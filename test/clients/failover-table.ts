@@ -14,7 +14,7 @@
 
 import { parseArgs } from 'node:util';
 
-import { describeCpus } from '../../benchmark/suite/machine.ts';
+import { describeCpus } from '../support/figures/machine.ts';
 import { checkNamespaceSupport } from '../e2e/faults/network-namespace.ts';
 import { applications } from './applications.ts';
 import { runCase, type Outcome } from './failover-case.ts';

@@ -9,7 +9,7 @@ import { promisify } from 'node:util';
 import { Queue, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
 
-import { startRedis } from '../../benchmark/redis-process.ts';
+import { startRedis } from '../support/servers/redis-process.ts';
 import { pinnedRedisFolder } from '../../scripts/test/environment.mjs';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { temporaryFolder } from '../support/frontends/stored-node.ts';

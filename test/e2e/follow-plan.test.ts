@@ -8,7 +8,7 @@ import { describe, test, type TestContext } from 'node:test';
 import { Queue } from 'bullmq';
 import { Redis } from 'ioredis';
 
-import { startRedis } from '../../benchmark/redis-process.ts';
+import { startRedis } from '../support/servers/redis-process.ts';
 import { pinnedRedisFolder } from '../../scripts/test/environment.mjs';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';

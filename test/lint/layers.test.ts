@@ -53,6 +53,18 @@ const globals = 'eslint(no-restricted-globals)';
 const properties = 'eslint(no-restricted-properties)';
 
 const plants: readonly Plant[] = [
+  {
+    title: 'test may not import benchmark',
+    folder: '../test',
+    source: `export * from '../benchmark/x.ts';`,
+    rule: imports,
+  },
+  {
+    title: 'benchmark may import test',
+    folder: '../benchmark',
+    source: `export * from '../test/x.ts';`,
+    rule: undefined,
+  },
   ...layers.flatMap((layer) =>
     layers.map((other) => ({
       title: mayImport(layer, other) ? `${layer} may import ${other}` : `${layer} may not import ${other}`,
@@ -148,7 +160,7 @@ const plants: readonly Plant[] = [
 
 const planted = plants.map((plant, index) => ({
   ...plant,
-  file: `src/${plant.folder}/${plant.fileName?.replace(/^x/, `x${index}`) ?? `x${index}.ts`}`,
+  file: path.posix.join('src', plant.folder, plant.fileName?.replace(/^x/, `x${index}`) ?? `x${index}.ts`),
 }));
 
 const Report = z.object({
@@ -166,10 +178,14 @@ function lint(options: string, files: ReadonlyMap<string, string>): z.infer<type
       writeFileSync(path.join(folder, file), source);
     }
     const oxlint = path.join(repository, 'node_modules/oxlint/bin/oxlint');
-    const { stdout, stderr } = spawnSync(process.execPath, [oxlint, '--format=json', 'src'], {
-      cwd: folder,
-      encoding: 'utf8',
-    });
+    const { stdout, stderr } = spawnSync(
+      process.execPath,
+      [oxlint, '--format=json', '--ignore-pattern=oxlint.config.ts'],
+      {
+        cwd: folder,
+        encoding: 'utf8',
+      },
+    );
     assert.ok(stdout.startsWith('{'), `oxlint printed no report: ${stdout}${stderr}`);
     return Report.parse(JSON.parse(stdout)).diagnostics;
   } finally {

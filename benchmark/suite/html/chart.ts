@@ -9,7 +9,7 @@
 import { barY, dot, line, plot, ruleX } from '@observablehq/plot';
 import { parseHTML } from 'linkedom';
 
-import type { Spread } from '../spread.ts';
+import type { Spread } from '../../../test/support/figures/spread.ts';
 import { escapeHtml, formatNumber, formatCompact } from './number-text.ts';
 
 export interface Series {

@@ -1,6 +1,6 @@
 /** Formats numbers for display, with units for large numbers. */
 
-import type { Spread } from '../spread.ts';
+import type { Spread } from '../../../test/support/figures/spread.ts';
 
 const kibibyte = 1024;
 const mebibyte = 1024 * kibibyte;

@@ -4,7 +4,7 @@
  */
 
 import type { Point } from '../results.ts';
-import { computeSpread, type Spread } from '../spread.ts';
+import { computeSpread, type Spread } from '../../../test/support/figures/spread.ts';
 
 /**
  * The pairs of servers to compare. Each mini-dynamo protocol is compared with a server that gives similar guarantees, and with one that

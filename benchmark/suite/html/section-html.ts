@@ -1,7 +1,7 @@
 /** Renders one section of the report: text, charts, ratios, and a table of all measurements. */
 
 import type { Point, Section, SectionName } from '../results.ts';
-import { computeSpread, type Spread } from '../spread.ts';
+import { computeSpread, type Spread } from '../../../test/support/figures/spread.ts';
 import { chartHtml, type Series } from './chart.ts';
 import { cellHtml, escapeHtml, formatNumber, formatCompact } from './number-text.ts';
 import { comparisons, computeRatio } from './ratios.ts';

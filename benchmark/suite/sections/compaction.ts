@@ -7,7 +7,7 @@
 
 import * as z from 'zod';
 
-import { fetchText, type RunningServer } from '../../server-process.ts';
+import { fetchText, type RunningServer } from '../../../test/support/servers/server-process.ts';
 import { defaultLoad, describePoint, usualSettings, type Bench } from '../bench.ts';
 import { connectAsDeployed, storeRedis } from '../contestants.ts';
 import { measureRun } from '../measure-run.ts';

@@ -8,7 +8,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { startEtcd } from '../../etcd-process.ts';
-import { startRedis } from '../../redis-process.ts';
+import { startRedis } from '../../../test/support/servers/redis-process.ts';
 import {
   awaitAllStarts,
   fillKeys,
@@ -30,7 +30,7 @@ import { gets, puts } from '../mix.ts';
 import { startStore } from '../store-cluster.ts';
 import { bytesInFolder, readResidentBytes } from '../process-stats.ts';
 import type { Footprint, Point, Section } from '../results.ts';
-import { round } from '../spread.ts';
+import { round } from '../../../test/support/figures/spread.ts';
 
 export const singleStore: Contestant = {
   ...storeRedis,

@@ -12,7 +12,7 @@ import { join } from 'node:path';
 
 import { Redis } from 'ioredis';
 
-import { fetchText } from '../../../benchmark/server-process.ts';
+import { fetchText } from '../../support/servers/server-process.ts';
 import { pinnedRspamd } from '../../../scripts/test/environment.mjs';
 import { waitUntil } from '../../../src/program/wait-until.ts';
 import { waitTimeoutMs } from '../../e2e/wait-timeout.ts';

@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { startRedis } from '../../../benchmark/redis-process.ts';
+import { startRedis } from '../servers/redis-process.ts';
 import { pinnedRedisFolder } from '../../../scripts/test/environment.mjs';
 import { missing } from '../skips.ts';
 import { RawRedisClient } from './test-harness.ts';

@@ -9,8 +9,8 @@ import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-import { findFreePorts } from '../src/server/local-cluster/free-ports.ts';
-import { waitUntil } from '../src/program/wait-until.ts';
+import { findFreePorts } from '../../../src/server/local-cluster/free-ports.ts';
+import { waitUntil } from '../../../src/program/wait-until.ts';
 
 export interface RunningServer {
   readonly urls: readonly URL[];
@@ -63,7 +63,7 @@ export async function startBareServer(): Promise<RunningServer> {
   return await startServer({
     urls: [url],
     program: process.execPath,
-    processes: [[join(import.meta.dirname, 'bare-http-server.ts'), String(port)]],
+    processes: [[join(import.meta.dirname, '../../../benchmark/bare-http-server.ts'), String(port)]],
     isReady: async () => (await fetchText(url)) !== '',
     hint: 'is its port still free?',
   });

@@ -6,7 +6,7 @@
 import { spawnSync } from 'node:child_process';
 import { connect } from 'node:net';
 
-import { findFreePorts } from '../src/server/local-cluster/free-ports.ts';
+import { findFreePorts } from '../../../src/server/local-cluster/free-ports.ts';
 import { startServer, type RunningServer } from './server-process.ts';
 
 const host = '127.0.0.1';

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { childEnvironment } from '../../src/program/compile-cache.ts';
 import { mainPath } from '../../src/program/process-flags.ts';
 import { chooseHeapOptions } from '../../src/program/semi-space.ts';
-import { fetchText } from '../server-process.ts';
+import { fetchText } from '../../test/support/servers/server-process.ts';
 import type { ProbeReport } from './node-probe.ts';
 
 export class ProbedNode {

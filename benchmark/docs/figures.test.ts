@@ -8,17 +8,11 @@ import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 
-import { formatNumber } from '../../benchmark/suite/html/number-text.ts';
-import { findExternalReferences, reportHtml } from '../../benchmark/suite/html/write-report.ts';
-import { readResults } from '../../benchmark/suite/results-file.ts';
-import { publishedSections, type Point } from '../../benchmark/suite/results.ts';
-import {
-  cpuMsPer1000,
-  findFigure,
-  kvrocksMarkdown,
-  perSecond,
-  summaryMarkdown,
-} from '../../benchmark/suite/summary.ts';
+import { formatNumber } from '../suite/html/number-text.ts';
+import { findExternalReferences, reportHtml } from '../suite/html/write-report.ts';
+import { readResults } from '../suite/results-file.ts';
+import { publishedSections, type Point } from '../suite/results.ts';
+import { cpuMsPer1000, findFigure, kvrocksMarkdown, perSecond, summaryMarkdown } from '../suite/summary.ts';
 
 const page = new URL('../../docs/reference/performance.md', import.meta.url);
 const readme = new URL('../../README.md', import.meta.url);

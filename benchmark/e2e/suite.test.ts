@@ -13,15 +13,15 @@ import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 
-import { missing } from '../support/skips.ts';
-import { missingReason } from '../../benchmark/suite/contestants.ts';
-import { isOverload } from '../../benchmark/suite/fill.ts';
-import { findExternalReferences } from '../../benchmark/suite/html/write-report.ts';
-import { readResults } from '../../benchmark/suite/results-file.ts';
-import { sectionNames, type Results } from '../../benchmark/suite/results.ts';
-import { browserProgram, withoutBrowser } from './browser.ts';
+import { missing } from '../../test/support/skips.ts';
+import { missingReason } from '../suite/contestants.ts';
+import { isOverload } from '../suite/fill.ts';
+import { findExternalReferences } from '../suite/html/write-report.ts';
+import { readResults } from '../suite/results-file.ts';
+import { sectionNames, type Results } from '../suite/results.ts';
+import { browserProgram, withoutBrowser } from '../../test/e2e/browser.ts';
 
-const script = join(import.meta.dirname, '..', '..', 'benchmark', 'suite', 'main.ts');
+const script = join(import.meta.dirname, '..', 'suite', 'main.ts');
 const boundMs = 600_000;
 const domBytesMax = 64 * 1024 * 1024;
 

@@ -5,20 +5,28 @@ import { fdatasyncSync, mkdtempSync, openSync, closeSync, rmSync, writeSync } fr
 import { arch, availableParallelism, cpus, release, tmpdir, totalmem, type } from 'node:os';
 import { join } from 'node:path';
 
-import type { Results } from './results.ts';
-
 const syncs = 200;
 const pageBytes = 4_096;
 
 /** The CPU model and core count. They are the same in all results from one machine. */
-export type Cpus = Pick<Results['machine'], 'cpu' | 'cores'>;
+export interface Cpus {
+  readonly cpu: string;
+  readonly cores: number;
+}
+
+interface Machine extends Cpus {
+  readonly memoryBytes: number;
+  readonly system: string;
+  readonly node: string;
+  readonly syncUs: Readonly<Record<'p50' | 'p99', number>>;
+}
 
 export function describeCpus(): Cpus {
   return { cpu: cpus()[0]?.model ?? 'unknown', cores: availableParallelism() };
 }
 
 /** Describes this machine, and measures how long its disk takes to fsync a page. */
-export function describeMachine(): Results['machine'] {
+export function describeMachine(): Machine {
   return {
     ...describeCpus(),
     memoryBytes: totalmem(),
@@ -33,14 +41,14 @@ export function describeCommit(): string {
   try {
     const options = { cwd: import.meta.dirname, encoding: 'utf8' } as const;
     const commit = execFileSync('git', ['rev-parse', '--short', 'HEAD'], options).trim();
-    const changed = execFileSync('git', ['status', '--porcelain', '--', '../../src'], options) !== '';
+    const changed = execFileSync('git', ['status', '--porcelain', '--', ':/src'], options) !== '';
     return changed ? `${commit} and changes` : commit;
   } catch {
     return 'unknown';
   }
 }
 
-function measureSyncs(): Results['machine']['syncUs'] {
+function measureSyncs(): Machine['syncUs'] {
   const folder = mkdtempSync(join(tmpdir(), 'mini-dynamo-sync-'));
   const file = openSync(join(folder, 'file'), 'w');
   try {
