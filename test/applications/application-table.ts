@@ -2,7 +2,7 @@
  * Prints the table of applications in docs/guides/compatible-packages.md.
  *
  *   node test/applications/application-table.ts [--only RQ,Dramatiq] [--checkout <built checkout>] [--groups rq:]
- *     [--baseline <built checkout>] [--rounds 3] [--no-kill] [--no-advice] [--long-timeouts] [--verbose]
+ *     [--baseline <built checkout>] [--rounds 3] [--no-kill] [--no-advice] [--long-timeouts] [--verbose] [--publish]
  *
  * Each scenario runs against Redis 7.4 with `appendfsync always`, against three nodes with default settings, and once more while a node is
  * killed. The program exits with 1 if a result differs from that on Redis. It needs Linux with network namespaces, and the programs of
@@ -12,7 +12,7 @@
  * A time is the median of `--rounds` runs, after one that warms the server up. The server is emptied between runs.
  *
  * Some applications get a second row, with the key group that `status` proposes. `--baseline` adds the speed-up over another checkout, which
- * runs with the default key groups.
+ * runs with the default key groups. `--publish` writes the manual's columns to their results file in benchmark/report.
  */
 
 import { resolve } from 'node:path';
@@ -20,6 +20,7 @@ import { isDeepStrictEqual, parseArgs } from 'node:util';
 
 import { describeCpus } from '../support/figures/machine.ts';
 import { checkNamespaceSupport } from '../e2e/faults/network-namespace.ts';
+import { formatRow, formatTable, preparePublishing } from '../support/figures/published-table.ts';
 import { applications, type Application } from './applications.ts';
 import { runScenario, type Outcome, type Run } from './run-scenario.ts';
 
@@ -38,6 +39,7 @@ const { values } = parseArgs({
     groups: { type: 'string' },
     kill: { type: 'boolean', default: true },
     'long-timeouts': { type: 'boolean', default: false },
+    publish: { type: 'boolean', default: false },
     verbose: { type: 'boolean', default: false },
   },
 });
@@ -64,17 +66,32 @@ const titles = [
   'same result as Redis',
   'with a node killed',
   'time',
-  "÷ Redis's, workers on all nodes",
-  "÷ Redis's, Sentinel",
+  "time ÷ Redis's, workers on all nodes",
+  "time ÷ Redis's, Sentinel",
 ];
 if (values.baseline !== undefined) titles.push("baseline's time", 'speed-up');
-printRow(titles);
-printRow(titles.map(() => '---'));
+console.log(formatTable({ columns: titles, rows: [] }));
+const publish = preparePublishing('applications');
+const rows: (readonly string[])[] = [];
 for (const application of applications.filter(({ name }) => chosenNames.includes(name)))
   await measure(application);
+if (values.publish) {
+  const pick = (cells: readonly string[]): string[] =>
+    cells.filter((_, index) => !['with a node killed', 'time'].includes(titles[index] ?? ''));
+  const runs = options.repetitions === 1 ? 'that of one run' : `the median of ${values.rounds} runs`;
+  publish(
+    { columns: pick(titles), rows: rows.map(pick) },
+    `Each time is ${runs}, after one that warms the server up.`,
+  );
+}
 
 function checkOptions(): string | undefined {
   if (!chosenNames.every((name) => names.includes(name))) return `--only takes: ${names.join(', ')}`;
+  const isPartial = values.only !== names.join() || !values.advice || Number(values.rounds) === 0;
+  const isAltered =
+    (values.checkout ?? values.baseline ?? values.groups) !== undefined || values['long-timeouts'];
+  if (values.publish && (isPartial || isAltered))
+    return '--publish goes only with --rounds above 0, --no-kill and --verbose';
   return /^\d+$/.test(values.rounds) ? undefined : '--rounds must be a whole number';
 }
 
@@ -118,10 +135,10 @@ async function measure(application: Application): Promise<void> {
   const killVerdict = values.kill
     ? formatVerdict((await compare('node killed', { repetitions: 0 }))?.durationMs)
     : '–';
-  printRow([`${name} ${version}`, scenario, formatVerdict(...times), killVerdict, ...formatTimes(times)]);
+  addRow([`${name} ${version}`, scenario, formatVerdict(...times), killVerdict, ...formatTimes(times)]);
   if (!application.takesAdvice || !values.advice) return;
   const advisedTimes = await compareLayouts('advised', []);
-  printRow([
+  addRow([
     '',
     'the same, with the key group that `status` proposes',
     formatVerdict(...advisedTimes),
@@ -130,8 +147,9 @@ async function measure(application: Application): Promise<void> {
   ]);
 }
 
-function printRow(cells: readonly string[]): void {
-  console.log(`| ${cells.join(' | ')} |`);
+function addRow(cells: readonly string[]): void {
+  rows.push(cells);
+  console.log(formatRow(cells));
 }
 
 function formatRatio(dividend: number | undefined, divisor: number | undefined, unit = ''): string {

@@ -32,6 +32,10 @@ export interface Case {
   readonly faultMsMin: number;
   /** The fault ends after this time, even if an application has not recovered. */
   readonly faultMsMax: number;
+  /** Set if both times count from the failover. A partitioned Redis master keeps serving, so its clients do not show when that is. */
+  readonly awaitsFailover?: true;
+  /** The pause between the writes of the ioredis application; 200 ms by default. */
+  readonly writePauseMs?: number;
 }
 
 export interface Outcome {
@@ -102,6 +106,7 @@ async function runInFolder(given: Case, folder: string): Promise<readonly Outcom
     REDIS_PASSWORD: password,
     REDIS_URL: `redis://app:${password}@127.0.0.1:${ports.proxy}`,
     LOSES_QUORUM: String(losesQuorum(given.fault)),
+    WRITE_PAUSE_MS: String(given.writePauseMs ?? 200),
     MINI_DYNAMO_CA: ca,
     NODE_EXTRA_CA_CERTS: ca,
     PATH: `${process.env['PATH'] ?? ''}:/usr/sbin:/sbin`,
@@ -160,6 +165,7 @@ async function runInFolder(given: Case, folder: string): Promise<readonly Outcom
 
   const faultAtMs = Date.now();
   const repair = await injectors[given.fault](site);
+  if (given.awaitsFailover) await site.failedOver();
   if (losesQuorum(given.fault)) await sleep(given.faultMsMin);
   else {
     await Promise.all([allWork('during the fault', given.faultMsMax), sleep(given.faultMsMin)]);

@@ -10,53 +10,54 @@
  * `--faults quorum,isolation` takes two machines away for 20 s. A client must then recover afterwards, whatever its gap.
  *
  * `--one-url` prints the table for the proxy from `init`, which has more faults and stricter bars. The hung disk needs strace.
+ *
+ * `--beside-redis` prints the table of the README: the writes that ioredis loses with this store and with Redis, also in a partition.
+ *
+ * `--publish` writes the table to its results file in benchmark/report.
  */
 
 import { parseArgs } from 'node:util';
 
-import { describeCpus } from '../support/figures/machine.ts';
 import { checkNamespaceSupport } from '../e2e/faults/network-namespace.ts';
+import { formatTable, preparePublishing } from '../support/figures/published-table.ts';
 import { applications } from './applications.ts';
-import { runCase, type Outcome } from './failover-case.ts';
-import { faults, losesQuorum, masterFaults, proxyFaults, type Fault } from './faults.ts';
+import { drills, oneUrlNames, type Result } from './drills.ts';
+import { runCase } from './failover-case.ts';
+import { faults, losesQuorum, type Fault } from './faults.ts';
 import { install } from './install.ts';
-import { systems } from './servers.ts';
+import { systems, type System } from './servers.ts';
 
-type Result = Outcome & { readonly fault: Fault };
-
-const oneUrlNames = applications.filter(({ proxy }) => proxy === 'one URL').map(({ name }) => name);
 const oneUrlGapsMsMax: Partial<Record<Fault, number>> = {
   kill: 1_000,
   restart: 1_000,
   limp: 10_000,
 };
-const gapFields = ['commandGapMs', 'messageGapMs'] as const;
-const durations = { faultMsMin: 20_000, faultMsMax: 60_000 };
 
 const { values } = parseArgs({
   options: {
     latest: { type: 'boolean', default: false },
     'one-url': { type: 'boolean', default: false },
+    'beside-redis': { type: 'boolean', default: false },
+    publish: { type: 'boolean', default: false },
     only: { type: 'string' },
     faults: { type: 'string' },
-    server: { type: 'string', default: systems[0] },
+    server: { type: 'string' },
     rounds: { type: 'string', default: '1' },
     verbose: { type: 'boolean', default: false },
   },
 });
-const [system = systems[0]] = choose('--server', values.server, systems);
-const chosenFaults = choose(
-  '--faults',
-  values.faults ?? (values['one-url'] ? proxyFaults : masterFaults).join(),
-  faults,
-);
+if (values['one-url'] && values['beside-redis']) refuse('choose either --one-url or --beside-redis');
+if (values.publish && (values.only ?? values.faults ?? values.server) !== undefined)
+  refuse('--publish needs the whole table: omit --only, --faults and --server');
+const tableName = values['beside-redis'] ? 'failover' : values['one-url'] ? 'one-url' : 'clients';
+const drill = drills[tableName];
+const chosenSystems = choose('--server', values.server ?? drill.systems.join(), systems);
+if (chosenSystems.length > 1 && !values['beside-redis'])
+  refuse('only --beside-redis compares several servers');
+const chosenFaults = choose('--faults', values.faults ?? drill.faults.join(), faults);
 const names = choose(
   '--only',
-  values.only ??
-    applications
-      .map(({ name }) => name)
-      .filter((name) => oneUrlNames.includes(name) === values['one-url'])
-      .join(),
+  values.only ?? drill.names.join(),
   applications.map(({ name }) => name),
 );
 const rounds = Number(values.rounds);
@@ -69,31 +70,46 @@ if (problem !== undefined) refuse(problem);
 // HAProxy's health check is one of mini-dynamo, and Redis with sentinels has no cluster mode.
 const chosen = applications.filter(
   ({ name, proxy, isClusterMode }) =>
-    names.includes(name) && !((proxy !== undefined || isClusterMode) && system === 'redis'),
+    names.includes(name) &&
+    !((proxy !== undefined || isClusterMode) && chosenSystems.some((system) => system !== 'mini-dynamo')),
 );
+const publish = preparePublishing(tableName);
 const installed = await install(chosen, values.latest ? 'latest' : 'pinned');
 const results: Result[] = [];
 for (let round = 1; round <= rounds; round++) {
-  for (const fault of chosenFaults) {
-    for (const outcome of await runCase({ system, fault, applications: installed, ...durations })) {
-      results.push({ ...outcome, fault });
-      const { name, log, ...figures } = outcome;
-      console.error(`${fault}, ${name}: ${JSON.stringify(figures)}`);
-      if (values.verbose || missesBar({ ...outcome, fault })) console.error(log);
-    }
+  for (const system of chosenSystems) {
+    // Redis with one client is mostly idle while its sentinels wait, so its cases do not disturb each other.
+    if (isBaseline(system)) await Promise.all(chosenFaults.map((fault) => measure(system, fault)));
+    else for (const fault of chosenFaults) await measure(system, fault);
   }
 }
 
-const { cpu, cores } = describeCpus();
-console.log(`${system}, worst of ${rounds} on ${cores} cores of ${cpu}. The longest gap in seconds:\n`);
-if (values['one-url']) printByFault();
-else printByClient();
+const table = drill.tabulate({ results, systems: chosenSystems, faults: chosenFaults, installed });
+const method = `The servers have TLS and users. Each figure is ${rounds === 1 ? 'from one round' : `the worst of ${rounds} rounds`}.`;
+console.log(`The longest gaps in seconds. ${method}\n\n${formatTable(table)}`);
+if (values.publish) publish(table, method);
 const missed = results.filter(missesBar);
 for (const { name, fault, failure = 'see its figures above' } of missed)
   console.log(`\n${name} misses the bar at "${fault}": ${failure}`);
 process.exitCode = missed.length > 0 ? 1 : 0;
 
+async function measure(system: System, fault: Fault): Promise<void> {
+  for (const outcome of await runCase({ system, fault, applications: installed, ...drill.timing })) {
+    const result = { ...outcome, system, fault };
+    results.push(result);
+    const { name, log, ...figures } = outcome;
+    console.error(`${system}, ${fault}, ${name}: ${JSON.stringify(figures)}`);
+    if (values.verbose || missesBar(result)) console.error(log);
+  }
+}
+
+/** Whether the system runs only for comparison, so that its losses and gaps fail nothing. */
+function isBaseline(system: System): boolean {
+  return values['beside-redis'] && system !== 'mini-dynamo';
+}
+
 function missesBar({
+  system,
   name,
   fault,
   failure,
@@ -102,6 +118,7 @@ function missesBar({
   messageGapMs = 0,
   disruptions = 0,
 }: Result): boolean {
+  if (isBaseline(system)) return false;
   if (failure !== undefined || lost > 0) return true;
   return (
     !losesQuorum(fault) &&
@@ -113,48 +130,6 @@ function gapMsMaxOf(name: string, fault: Fault): number {
   if (oneUrlNames.includes(name)) return oneUrlGapsMsMax[fault] ?? 5_000;
   // Celery's gap can exceed 15 s with Redis Sentinel too, so its row via HAProxy has to meet that bar instead.
   return name === 'Celery' ? 30_000 : 15_000;
-}
-
-function printByClient(): void {
-  const titles = ['commands', 'subscriber'].flatMap((what) =>
-    chosenFaults.map((fault) => `${what}: ${fault}`),
-  );
-  const rows = installed.map(({ name, versions }) => [
-    `[${name}](#${name.toLowerCase().replaceAll(' ', '-')})`,
-    versions.join(', '),
-    ...gapFields.flatMap((field) => chosenFaults.map((fault) => formatGap(name, fault, field))),
-    countLost((result) => result.name === name),
-  ]);
-  printTable(['client', 'version', ...titles, 'lost writes'], rows);
-}
-
-function printByFault(): void {
-  const titles = installed.flatMap(({ name, versions }) => [
-    name.replace('with one URL', versions.join()),
-    'its subscriber',
-  ]);
-  const rows = chosenFaults.map((fault) => [
-    fault,
-    ...installed.flatMap(({ name }) => gapFields.map((field) => formatGap(name, fault, field))),
-    countLost((result) => result.fault === fault),
-  ]);
-  printTable(['fault', ...titles, 'lost writes'], rows);
-}
-
-function printTable(titles: readonly string[], rows: readonly (readonly (string | number)[])[]): void {
-  console.log(`| ${titles.join(' | ')} |\n|${'---|'.repeat(titles.length)}`);
-  for (const cells of rows) console.log(`| ${cells.join(' | ')} |`);
-}
-
-function countLost(matches: (result: Result) => boolean): number {
-  return results.filter(matches).reduce((sum, { lost }) => sum + lost, 0);
-}
-
-function formatGap(name: string, fault: Fault, field: (typeof gapFields)[number]): string {
-  const gapsMs = results.flatMap((result) =>
-    result.name === name && result.fault === fault ? (result[field] ?? []) : [],
-  );
-  return gapsMs.length === 0 ? '–' : (Math.max(...gapsMs) / 1_000).toFixed(1);
 }
 
 function choose<Name extends string>(option: string, text: string, known: readonly Name[]): readonly Name[] {

@@ -1,5 +1,5 @@
 /**
- * The servers of the failover table: three machines at 10.0.0.1 to 10.0.0.3, the addresses of the manual's examples. Both systems use the
+ * The servers of the failover table: three machines at 10.0.0.1 to 10.0.0.3, the addresses of the manual's examples. All systems use the
  * certificates and the `app` user that `mini-dynamo init` creates, and listen on 9001 and, for Sentinel, on 26379.
  */
 
@@ -11,8 +11,15 @@ import { join } from 'node:path';
 import { pinnedRedisFolder } from '../../scripts/test/environment.mjs';
 import type { CommandLine } from './install.ts';
 
-export const systems = ['mini-dynamo', 'redis'] as const;
+export const systems = ['mini-dynamo', 'redis', 'redis-defaults', 'redis-eager'] as const;
 export type System = (typeof systems)[number];
+
+const sentinelSettings: Readonly<Record<Exclude<System, 'mini-dynamo'>, readonly string[]>> = {
+  // After a split vote, sentinels wait for twice the failover timeout, which is three minutes by default.
+  redis: ['down-after-milliseconds mymaster 2000', 'failover-timeout mymaster 5000'],
+  'redis-defaults': [],
+  'redis-eager': ['down-after-milliseconds mymaster 1000'],
+};
 
 export const machines = ['store-1', 'store-2', 'store-3'] as const;
 export const ports = { client: 9001, sentinel: 26_379, proxy: 6380 } as const;
@@ -35,9 +42,9 @@ export function prepareMachine(
   folder: string,
   password: string,
 ): readonly CommandLine[] {
-  return system === 'redis'
-    ? redisCommands(machine, join(folder, machine), password)
-    : [unitCommand(join(folder, machine))];
+  return system === 'mini-dynamo'
+    ? [unitCommand(join(folder, machine))]
+    : redisCommands(machine, join(folder, machine), password, sentinelSettings[system]);
 }
 
 /** The command and the environment of the systemd unit that `init` has written, with the machine's folder in place of system folders. */
@@ -51,7 +58,12 @@ function unitCommand(folder: string): CommandLine {
 }
 
 /** A server and a sentinel. The first machine is the master. Every write is fsynced, as in mini-dynamo. */
-function redisCommands(machine: string, folder: string, password: string): readonly CommandLine[] {
+function redisCommands(
+  machine: string,
+  folder: string,
+  password: string,
+  settings: readonly string[],
+): readonly CommandLine[] {
   const write = (file: string, port: number, lines: readonly string[]): string => {
     const tls = [
       `tls-cert-file ${machine}.crt`,
@@ -83,8 +95,7 @@ function redisCommands(machine: string, folder: string, password: string): reado
   ]);
   const sentinel = write('sentinel.conf', ports.sentinel, [
     `sentinel monitor mymaster ${master} 2`,
-    // After a split vote, sentinels wait for twice the failover timeout, which is three minutes by default.
-    ...['sentinel down-after-milliseconds mymaster 2000', 'sentinel failover-timeout mymaster 5000'],
+    ...settings.map((setting) => `sentinel ${setting}`),
     ...['sentinel auth-user mymaster app', `sentinel auth-pass mymaster ${password}`],
   ]);
   const program = join(pinnedRedisFolder, 'redis-server');

@@ -19,6 +19,8 @@ import { prepareMachine, hostOf, machines, ports, type System } from './servers.
 /** The master when a fault begins. */
 export const victim = machines[0];
 const publishEveryMs = 250;
+/** Redis's sentinels retry a split vote only after six minutes. */
+const failoverMsMax = 480_000;
 /** Matches the stack traces of Java, Node and Python, which would push everything else out of a log. */
 const stackFrame = /^(?:\s|$)/;
 
@@ -104,6 +106,20 @@ export class Site {
     throw new Error(`the sentinels don't agree:\n${[...views, ...logs].join('\n')}`);
   }
 
+  /** Waits until the sentinels of the other machines name one of those as the master. */
+  async failedOver(): Promise<void> {
+    const others = machines.filter((machine) => machine !== victim).map(hostOf);
+    const namesOther = async (host: string): Promise<boolean> => {
+      const reply = await this.call(host, ports.sentinel, 'SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'mymaster');
+      return Array.isArray(reply) && others.includes(String(reply[0]));
+    };
+    for (const host of others)
+      assert.ok(
+        await waitUntil(() => namesOther(host), { timeoutMs: failoverMsMax, intervalMs: 500 }),
+        `${host} names no new master`,
+      );
+  }
+
   /** Forces a failover of mini-dynamo, and resolves to the master's host after it. */
   async failOver(): Promise<string> {
     const [, username, password] = (await readFile(join(this.#folder, 'admin.env'), 'utf8'))
@@ -140,7 +156,7 @@ export class Site {
     setInterval(() => {
       // In Redis, only a message that is published at the master reaches all servers. In mini-dynamo, any does.
       const connected = publishers.filter(({ status }) => status === 'ready');
-      for (const publisher of this.#system === 'redis' ? connected : connected.slice(-1))
+      for (const publisher of this.#system === 'mini-dynamo' ? connected.slice(-1) : connected)
         publisher.publish(channel, 'text').catch(() => {});
     }, publishEveryMs);
   }
