@@ -21,11 +21,6 @@ export interface Bench {
   readonly say: (line: string) => void;
 }
 
-/** The subset of `Bench` that a measurement needs. Standalone benchmarks that start their own servers also provide it. */
-export interface MeasureContext extends Pick<Bench, 'loaders' | 'say'> {
-  readonly profile: Pick<Profile, 'repeats'> & Partial<Pick<Profile, 'peerBytesEvery'>>;
-}
-
 /** Waits for servers that are starting concurrently. Throws only after every start has settled, so that all servers can be stopped. */
 export async function awaitAllStarts<Server>(starting: readonly Promise<Server>[]): Promise<Server[]> {
   await Promise.allSettled(starting);
@@ -77,11 +72,11 @@ export async function warmUp(bench: Bench, contestant: RunningContestant): Promi
 
 /** Measures the plans alternately, running each plan's `spec` once per round. */
 export async function measureAlternately(
-  bench: MeasureContext,
+  bench: Bench,
   plans: readonly PointPlan[],
   rounds: number,
 ): Promise<Point[]> {
-  const { peerBytesEvery = 1 } = bench.profile;
+  const { peerBytesEvery } = bench.profile;
   const run = ({ contestant, spec }: PointPlan, round: number): Promise<Run> =>
     measureRun(contestant, spec, { loaders: bench.loaders, round, peerBytesEvery });
   return await runInterleaved(bench, plans, { rounds, run });
@@ -92,7 +87,7 @@ export async function measureAlternately(
  * machine affects all points about equally.
  */
 export async function runInterleaved<Plan extends Omit<PointPlan, 'spec'>>(
-  bench: MeasureContext,
+  bench: Bench,
   plans: readonly Plan[],
   { rounds, run }: { readonly rounds: number; readonly run: (plan: Plan, round: number) => Promise<Run> },
 ): Promise<Point[]> {
@@ -133,7 +128,7 @@ export async function runPublished<Plan extends Omit<PointPlan, 'spec'>>(
  * Repeats a run if other programs disturbed it, and returns the least disturbed run. The choice depends only on their CPU use, never on the
  * measured result.
  */
-async function measureCalmly(bench: MeasureContext, measure: () => Promise<Run>): Promise<Run> {
+async function measureCalmly(bench: Bench, measure: () => Promise<Run>): Promise<Run> {
   let calmest = await measure();
   for (let attempt = 1; attempt <= bench.profile.repeats && isDisturbed(calmest); attempt++) {
     const run = await measure();

@@ -76,11 +76,6 @@ export class OperationFlow {
     });
   }
 
-  /** Counts an operation that failed or could not start. */
-  miss(problem: string): void {
-    if (this.#isCounting) this.#problems.set(problem, (this.#problems.get(problem) ?? 0) + 1);
-  }
-
   /** The statistics collected so far. The caller adds the remaining fields of a `LoadReport`. */
   report(): CountedOperations {
     return {
@@ -104,7 +99,7 @@ export class OperationFlow {
     const nowMs = performance.now();
     this.#lastEndMs = nowMs;
     if (answer.problem !== undefined) {
-      this.miss(answer.problem);
+      this.#problems.set(answer.problem, (this.#problems.get(answer.problem) ?? 0) + 1);
       return;
     }
     let histogram = this.#latencies.get(kind);

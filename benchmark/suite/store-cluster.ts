@@ -1,15 +1,9 @@
-/**
- * Starts mini-dynamo clusters for benchmarks with `mini-dynamo up`, and waits until they have settled. Also creates Redis clients for their
- * nodes.
- */
+/** Starts mini-dynamo clusters for benchmarks with `mini-dynamo up`, and waits until they have settled. */
 
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 
-import { Redis, type RedisOptions } from 'ioredis';
-
 import { clusterSchema } from '../../src/frontends/http/openapi/response-schemas.ts';
-import type { ClusterNode } from '../../src/config/cluster-node.ts';
 import { defaultQuorumFor } from '../../src/config/cluster-settings.ts';
 import { mainPath } from '../../src/program/process-flags.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
@@ -72,16 +66,8 @@ export async function startVersion(
  * - the anti-entropy that must finish before its "not found" replies count towards read quorums;
  * - agreement on the cluster's compatibility level, without which requests are briefly delayed.
  */
-export async function isSettled(url: URL): Promise<boolean> {
+async function isSettled(url: URL): Promise<boolean> {
   const { level, members } = clusterSchema.parse(JSON.parse(await fetchText(new URL('/cluster', url))));
   const areEqual = members.every(({ speaks, up }) => up && speaks === level);
   return areEqual && (await fetchText(new URL('/debug/ae', url))).includes('"complete":true');
-}
-
-export function redisClient(
-  { address: { host, port } }: ClusterNode,
-  options: Omit<RedisOptions, 'replyMapping'>,
-): Redis {
-  // Each request reports its own error. Without a listener, an `error` event would crash the program.
-  return new Redis(port, host, options).on('error', () => undefined);
 }

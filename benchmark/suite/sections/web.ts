@@ -20,12 +20,12 @@ import type { Run, Section } from '../results.ts';
 export interface WebLoad {
   readonly round: number;
   readonly durationMs: number;
-  /** Ends a closed loop early. */
-  readonly requestsMax?: number;
   /** If set, requests arrive as a Poisson process, however many are unfinished. The default is a closed loop. */
   readonly arrivalsPerSecond?: number;
   /** How the rate limiter counts; by a script by default. */
   readonly limiter?: 'script' | 'MULTI';
+  /** Whether the rate limiter has a connection of its own. */
+  readonly hasLimiterConnection?: boolean;
 }
 
 /** Serves one request. Its latency counts from `dueMs`. */
@@ -64,14 +64,15 @@ export async function measureWebRequests(
 ): Promise<Run> {
   const { hostname, port } = server.urls[0] ?? assert.fail();
   const redis = new Redis(Number(port), hostname);
+  const limiter = load.hasLimiterConnection === true ? redis.duplicate() : redis;
   try {
-    const limiterSha = String(await redis.script('LOAD', limiterScript));
+    const limiterSha = String(await limiter.script('LOAD', limiterScript));
     const latencies = createLatencyHistogram();
     const serve: Serve = async (dueMs) => {
       const key = `rl:${randomInt(userCount)}`;
       await (load.limiter === 'MULTI'
-        ? limitByMulti(redis, key)
-        : redis.evalsha(limiterSha, 1, key, windowMs));
+        ? limitByMulti(limiter, key)
+        : limiter.evalsha(limiterSha, 1, key, windowMs));
       await servePage(redis);
       recordLatency(latencies, performance.now() - dueMs);
     };
@@ -83,17 +84,18 @@ export async function measureWebRequests(
     return await measureLibrary(server, { round, latencies, run });
   } finally {
     redis.disconnect();
+    limiter.disconnect();
   }
 }
 
-async function runClosedLoop(serve: Serve, { durationMs, requestsMax = Infinity }: WebLoad): Promise<number> {
+async function runClosedLoop(serve: Serve, { durationMs }: WebLoad): Promise<number> {
   const endMs = performance.now() + durationMs;
   let count = 0;
   const serveUntilEnd = async (): Promise<void> => {
     do {
       count++;
       await serve(performance.now());
-    } while (performance.now() < endMs && count < requestsMax);
+    } while (performance.now() < endMs);
   };
   await Promise.all(Array.from({ length: requestsAtOnce }, serveUntilEnd));
   return count;

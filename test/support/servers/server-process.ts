@@ -9,7 +9,6 @@ import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-import { findFreePorts } from '../../../src/server/local-cluster/free-ports.ts';
 import { waitUntil } from '../../../src/program/wait-until.ts';
 
 export interface RunningServer {
@@ -54,19 +53,6 @@ export async function startServer(plan: ServerPlan): Promise<RunningServer> {
     throw new Error(`${argv0} does not start: ${plan.hint}`);
   }
   return { urls, pids: children.flatMap(({ pid }) => (pid === undefined ? [] : [pid])), folder, stop };
-}
-
-/** Starts the baseline `node:http` server. */
-export async function startBareServer(): Promise<RunningServer> {
-  const [port = 0] = await findFreePorts(1);
-  const url = new URL(`http://127.0.0.1:${port}`);
-  return await startServer({
-    urls: [url],
-    program: process.execPath,
-    processes: [[join(import.meta.dirname, '../../../benchmark/bare-http-server.ts'), String(port)]],
-    isReady: async () => (await fetchText(url)) !== '',
-    hint: 'is its port still free?',
-  });
 }
 
 /** Fetches `url` and returns the response body; empty if the request fails. */

@@ -1,0 +1,30 @@
+/** Turns the runs of a load into the rows of a table: each variant's figures, and the ratios of the first variant to the others. */
+
+import { computeSpread } from '../../test/support/figures/spread.ts';
+
+/** What one run has measured, by title. A figure that only some runs have, such as a count of failures, is 0 in the others. */
+export type Figures = Readonly<Record<string, number>>;
+
+/** The column titles for the rows of `tabulate`. */
+export function listColumns(title: string, variantNames: readonly string[]): string[] {
+  const [first, ...others] = variantNames;
+  return [title, 'figure', ...variantNames, ...others.map((other) => `${first} ÷ ${other}`)];
+}
+
+/** Returns one row per figure. `runs` is indexed by variant, and then by round. */
+export function tabulate(loadName: string, runs: readonly (readonly Figures[])[]): string[][] {
+  return Array.from(new Set(runs.flat().flatMap((figures) => Object.keys(figures))), (title, index) => {
+    const [own = [], ...others] = runs.map((rounds) => rounds.map((figures) => figures[title] ?? 0));
+    const ratios = others.map((other) => own.map((value, round) => value / (other[round] ?? NaN)));
+    return [index === 0 ? loadName : '', title, ...[own, ...others, ...ratios].map(formatSpread)];
+  });
+}
+
+function formatSpread(values: readonly number[]): string {
+  const spread = computeSpread(values.filter((value) => Number.isFinite(value)));
+  if (spread === undefined) return '–';
+  const format = (value: number): string =>
+    value.toLocaleString('en', value < 100 ? { maximumSignificantDigits: 3 } : { maximumFractionDigits: 0 });
+  const { median, min, max } = spread;
+  return min === max ? format(median) : `${format(median)} (${format(min)} to ${format(max)})`;
+}
