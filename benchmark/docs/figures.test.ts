@@ -1,6 +1,6 @@
 /**
  * The figures in the README, the manual and the report are those of the results files in benchmark/report.
- * `node test/docs/performance.test.ts --update` writes them again.
+ * `npm run figures:update` writes them again.
  */
 
 import assert from 'node:assert/strict';
@@ -8,20 +8,20 @@ import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 
+import {
+  formatTable,
+  readTable,
+  tableNames,
+  type TableName,
+} from '../../test/support/figures/published-table.ts';
 import { formatNumber } from '../suite/html/number-text.ts';
 import { findExternalReferences, reportHtml } from '../suite/html/write-report.ts';
 import { readResults } from '../suite/results-file.ts';
 import { publishedSections, type Point } from '../suite/results.ts';
 import { cpuMsPer1000, findFigure, kvrocksMarkdown, perSecond, summaryMarkdown } from '../suite/summary.ts';
 
-const page = new URL('../../docs/reference/performance.md', import.meta.url);
-const readme = new URL('../../README.md', import.meta.url);
-const comparison = new URL('../../docs/guides/comparison.md', import.meta.url);
-const goingLive = new URL('../../docs/operations/production.md', import.meta.url);
-const highAvailability = new URL('../../docs/operations/high-availability.md', import.meta.url);
-const folder = new URL('../../benchmark/report/', import.meta.url);
+const folder = new URL('../report/', import.meta.url);
 const report = new URL('index.html', folder);
-const tables = /(<!-- summary: .* -->\n\n)([^]*?)(\n<!-- end of summary -->)/;
 const reportBytesMax = 1024 * 1024;
 
 const results = readResults(fileURLToPath(new URL('results.json', folder)));
@@ -56,67 +56,92 @@ test('every node compacted its log during the sustained writes', () => {
   );
 });
 
-test('the comparison with Kvrocks has the figures of the results file', () => {
-  const table = /^\| operation \| mini-dynamo, .*\n(?:\|.*\n)+/m;
-  const text = readFileSync(comparison, 'utf8');
-  const expected = kvrocksMarkdown(results);
-  if (isUpdate)
-    writeFileSync(
-      comparison,
-      text.replace(table, () => expected),
-    );
-  else assert.equal(table.exec(text)?.[0], expected);
-});
-
-test('docs/reference/performance.md has the figures of the results file', () => {
-  const text = readFileSync(page, 'utf8');
-  const expected = summaryMarkdown(results);
-  if (isUpdate) {
-    writeFileSync(
-      page,
-      text.replace(tables, (_, before: string, __, after: string) => before + expected + after),
-    );
-    return;
+test('every table names one commit, without uncommitted changes', () => {
+  for (const { commit, conditions } of tableNames.map(readTable)) {
+    assert.match(commit, /^[\da-f]+$/);
+    assert.ok(conditions.includes(commit), conditions);
   }
-  assert.equal(tables.exec(text)?.[2], expected, 'node test/docs/performance.test.ts --update writes them');
 });
 
-test('the README has the newest figures', () => {
-  const [writes, reads, updates] = ['PUT', 'GET', 'INCR'].map((operation) =>
-    formatNumber(medianOf(operation, perSecond)),
-  );
-  const figures = /(\*\*Speed\*\*: )[\d,]+( durable writes or )[\d,]+( reads .*, and )[\d,]+/;
-  const text = readFileSync(readme, 'utf8');
-  const expected = text.replace(figures, `$1${writes}$2${reads}$3${updates}`);
-  if (isUpdate) writeFileSync(readme, expected);
-  else assert.equal(text, expected);
-  assert.match(text, figures);
+test('the tables show no write that mini-dynamo has lost, and no result that differs from Redis', () => {
+  assert.match(formatTable(readTable('failover')), /^\| mini-dynamo[^|]*(?:\| 0 lost[^|]*){3}\|$/m);
+  for (const name of ['clients', 'one-url'] as const)
+    assert.deepEqual(new Set(listCells(name, /^lost/)), new Set(['0']));
+  assert.deepEqual(new Set(listCells('applications', /^same result/)), new Set(['yes']));
 });
 
-test("the README's failover table is the manual's, and shows no lost write", () => {
-  const table = /^\| server \| killed .*\n(?:\|.*\n)+/m;
-  const [expected = ''] = table.exec(readFileSync(highAvailability, 'utf8')) ?? [];
-  assert.match(expected, /^\| mini-dynamo[^|]*(?:\| 0 lost[^|]*){3}\|$/m);
-  const text = readFileSync(readme, 'utf8');
-  if (isUpdate)
-    writeFileSync(
-      readme,
-      text.replace(table, () => expected),
-    );
-  else assert.equal(table.exec(text)?.[0], expected);
-});
+/** The cells under the matching titles, except in rows that only vary the row above. */
+function listCells(name: TableName, title: RegExp): string[] {
+  const { columns, rows } = readTable(name);
+  const cells = rows
+    .filter(([first]) => first !== '')
+    .flatMap((row) => row.filter((cell, index) => cell !== '–' && title.test(columns[index] ?? '')));
+  assert.notEqual(cells.length, 0, `${name}.json has no column ${title.source}`);
+  return cells;
+}
 
-test('docs/operations/production.md states the throughput of one core', () => {
-  const [writes, reads] = ['PUT', 'GET'].map((operation) =>
-    formatNumber(1e6 / medianOf(operation, cpuMsPer1000)),
-  );
-  const figures = /(For each CPU core that it uses, the cluster handles about )[\d,]+( writes or )[\d,]+/;
-  const text = readFileSync(goingLive, 'utf8');
-  const expected = text.replace(figures, `$1${writes}$2${reads}`);
-  if (isUpdate) writeFileSync(goingLive, expected);
-  else assert.equal(text, expected);
-  assert.match(text, figures);
-});
+function formatSlowdown(title: RegExp): string {
+  const ratios = listCells('applications', title).map(Number);
+  return `${formatNumber(Math.min(...ratios))} to ${formatNumber(Math.max(...ratios))}`;
+}
+
+/** A generated part of a page: the pattern matches exactly that part. */
+type Passage = readonly [pattern: RegExp, expected: string];
+
+function markedPassage(name: string, expected: string): Passage {
+  return [new RegExp(`(?<=<!-- figures:${name}.json -->\n\n)[^]*?(?=\n\n<!-- /figures -->)`), expected];
+}
+
+function tablePassage(name: TableName): Passage {
+  const table = readTable(name);
+  return markedPassage(name, `${formatTable(table)}\n\n${table.conditions}`);
+}
+
+const formatRate = (operation: string): string => formatNumber(medianOf(operation, perSecond));
+const formatCoreRate = (operation: string): string => formatNumber(1e6 / medianOf(operation, cpuMsPer1000));
+const pauses = [
+  ...listCells('clients', /^(commands|subscriber):/),
+  ...listCells('one-url', /redis|subscriber/),
+];
+
+const passages: Readonly<Record<string, readonly Passage[]>> = {
+  'README.md': [
+    [/^\| server \| killed .*(?:\n\|.*)+/m, formatTable(readTable('failover'))],
+    [/[\d,]+(?= durable writes)/, formatRate('PUT')],
+    [/[\d,]+(?= reads per second)/, formatRate('GET')],
+    [/[\d,]+(?= atomic updates \()/, formatRate('INCR')],
+    [/[\d.]+ to [\d.]+(?= times as long as on one Redis)/, formatSlowdown(/Sentinel/)],
+    [/[\d.]+ to [\d.]+(?= times if they are spread)/, formatSlowdown(/all nodes/)],
+    [/(?<=pauses a client for up to )\d+/, String(Math.ceil(Math.max(...pauses.map(Number))))],
+  ],
+  'docs/guides/comparison.md': [[/^\| operation \| mini-dynamo, .*\n(?:\|.*\n)+/m, kvrocksMarkdown(results)]],
+  'docs/guides/compatible-packages.md': [tablePassage('applications')],
+  'docs/operations/client-failover.md': [tablePassage('clients'), tablePassage('one-url')],
+  'docs/operations/high-availability.md': [tablePassage('failover')],
+  'docs/operations/production.md': [
+    [
+      /(?<=the cluster handles about )[\d,]+ writes or [\d,]+/,
+      `${formatCoreRate('PUT')} writes or ${formatCoreRate('GET')}`,
+    ],
+  ],
+  'docs/reference/performance.md': [markedPassage('results', summaryMarkdown(results).trimEnd())],
+};
+
+for (const [page, generated] of Object.entries(passages)) {
+  test(`${page} has the figures of the results files`, () => {
+    const url = new URL(`../../${page}`, import.meta.url);
+    for (const [pattern, expected] of generated) {
+      if (isUpdate)
+        writeFileSync(
+          url,
+          readFileSync(url, 'utf8').replace(pattern, () => expected),
+        );
+      const [found] =
+        pattern.exec(readFileSync(url, 'utf8')) ?? assert.fail(`nothing matches ${pattern.source}`);
+      assert.equal(found, expected, 'npm run figures:update writes them');
+    }
+  });
+}
 
 test('the report matches the results file, and is self-contained and small', () => {
   const expected = reportHtml(results);
