@@ -9,15 +9,11 @@
  *   npx node benchmark/held-memory.ts --only 'ZADD|MULTI' --heap 512 --bisections 0
  */
 
-import { connect } from 'node:net';
 import { parseArgs } from 'node:util';
 
 import { errorMessageOf } from '../src/core/errors.ts';
-import { waitForReadiness } from '../src/testing/cluster-readiness.ts';
-import { TemporaryCluster } from '../src/testing/temporary-cluster.ts';
 import { heldLoads, type HeldLoad } from './limits/held-loads.ts';
-import { multibulk } from './limits/loads.ts';
-import { ProbedNode } from './limits/probed-node.ts';
+import { sendPipeline, withSmallNode, type SmallNode } from './limits/small-node.ts';
 
 const { values: options } = parseArgs({
   options: {
@@ -33,22 +29,17 @@ const mebibyte = 2 ** 20;
 type Outcome = 'commits' | 'memory limit' | 'write limit' | 'busy';
 
 /** Sends the commands on a new connection. Rejects after any error that is not an `Outcome`. */
-async function send(node: ProbedNode, commands: ReturnType<HeldLoad['request']>): Promise<Outcome> {
-  const socket = connect(Number(node.url.port), '127.0.0.1').setEncoding('latin1');
-  socket.write([...commands, ['QUIT']].map(multibulk).join(''));
-  let replies = '';
-  socket.on('data', (more: string) => (replies += more)).on('error', () => undefined);
-  await new Promise((resolve) => socket.on('close', resolve));
-  const error = /^-(.*)/m.exec(replies)?.[1];
-  if (error === undefined && replies.endsWith('+OK\r\n')) return 'commits';
-  if (error?.startsWith('BUSY ') === true) return 'busy';
-  if (error?.startsWith('VALUE_TOO_LARGE ') === true)
+async function send(node: SmallNode, commands: ReturnType<HeldLoad['request']>): Promise<Outcome> {
+  const error = await sendPipeline(node, commands);
+  if (error === undefined) return 'commits';
+  if (error.startsWith('BUSY ')) return 'busy';
+  if (error.startsWith('VALUE_TOO_LARGE '))
     return error.includes('in memory') ? 'memory limit' : 'write limit';
-  throw new Error(error ?? 'the node has closed the connection');
+  throw new Error(error);
 }
 
 /** Runs one load, and prints its row. */
-async function measure(node: ProbedNode, load: HeldLoad): Promise<void> {
+async function measure(node: SmallNode, load: HeldLoad): Promise<void> {
   let groupCount = 0;
   const run = async (count: number): Promise<Outcome> => {
     const tag = `{${groupCount++}}`;
@@ -75,23 +66,10 @@ async function measure(node: ProbedNode, load: HeldLoad): Promise<void> {
 console.log('| load | count | alone | four at once | count that fits in memory | peak RSS, MiB |');
 console.log('|---|--:|---|---|--:|--:|');
 for (const load of heldLoads.filter(({ name }) => new RegExp(options.only).test(name))) {
-  const timing = { requestTimeoutMs: 60_000 };
-  const settings = { n: 1, r: 1, w: 1, groups: ['{}'], durability: 'never', timing };
-  const cluster = await TemporaryCluster.create({ nodes: 1, settings });
-  const { port } = cluster.node('n1').address;
-  const node = new ProbedNode(cluster.folder, port, [`--max-old-space-size=${options.heap}`]);
   try {
-    await node.ready();
-    await waitForReadiness(
-      { settings: cluster.local.settings, started: cluster.nodes, running: cluster.nodes },
-      timing.requestTimeoutMs,
-    );
-    await measure(node, load);
+    await withSmallNode(Number(options.heap), (node) => measure(node, load));
   } catch (error) {
     console.error(`${load.name}: ${errorMessageOf(error)}`);
     process.exitCode = 1;
-  } finally {
-    await node.stop('SIGKILL');
-    await cluster.remove();
   }
 }

@@ -9,13 +9,11 @@
  *   npx node benchmark/limits.ts --only 'HGETALL|MGET' --elements 100000 --largest 0
  */
 
-import { dirname } from 'node:path';
 import { parseArgs } from 'node:util';
 
-import { TemporaryCluster } from '../src/testing/temporary-cluster.ts';
 import { marker, sendAndRead, sendUnread, type Outcome } from './limits/clients.ts';
 import { fillPipelines, createLoads, type Load } from './limits/loads.ts';
-import { ProbedNode } from './limits/probed-node.ts';
+import { sendPipeline, withSmallNode, type SmallNode } from './limits/small-node.ts';
 
 const text = (value: string) => ({ type: 'string', default: value }) as const;
 const { values: options } = parseArgs({
@@ -32,8 +30,8 @@ const sizes = { elements: Number(options.elements), largest: Number(options.larg
 const mebibytes = (bytes: number): number => Math.round(bytes / 2 ** 20);
 
 /** Runs one load, prints its row, and returns what went wrong. */
-async function measure(node: ProbedNode, load: Load): Promise<readonly string[]> {
-  const port = Number(node.url.port);
+async function measure(node: SmallNode, load: Load): Promise<readonly string[]> {
+  const { port } = node;
   const connections = Math.ceil(Number(options.connections) / (load.isLargest === true ? 20 : 1));
   const pipeline = load.isLargest === true ? 1 : Number(options.pipeline);
   await node.report();
@@ -61,20 +59,11 @@ async function measure(node: ProbedNode, load: Load): Promise<readonly string[]>
   );
 }
 
-// The long timeout keeps a busy machine from causing failures.
-const cluster = await TemporaryCluster.create({
-  nodes: 1,
-  settings: { n: 1, r: 1, w: 1, groups: ['{}'], durability: 'never', timing: { requestTimeoutMs: 60_000 } },
-});
-const node = new ProbedNode(dirname(cluster.local.configPath), cluster.node('n1').address.port, [
-  `--max-old-space-size=${options.heap}`,
-]);
-const problems = new Set<string>();
-try {
-  await node.ready();
-  for (const commands of [[['SET', marker.key, marker.value]], ...fillPipelines(sizes)])
-    if ((await node.send(commands)) > 0)
-      throw new Error(`could not write the data: ${commands[0]?.slice(0, 2).join(' ')}`);
+await withSmallNode(Number(options.heap), async (node) => {
+  for (const commands of [[['SET', marker.key, marker.value]], ...fillPipelines(sizes)]) {
+    const error = await sendPipeline(node, commands);
+    if (error !== undefined) throw new Error(`could not write the data: ${error}`);
+  }
   console.log(
     '| load | replies | refusals | peak RSS, MiB | peak heap, MiB | stall alone, ms | stall under load, ms |',
   );
@@ -82,11 +71,9 @@ try {
   for (const load of createLoads(sizes)) {
     if (!new RegExp(options.only).test(load.name) || (load.isLargest === true && sizes.largest === 0))
       continue;
-    for (const problem of await measure(node, load)) problems.add(problem);
+    for (const problem of new Set(await measure(node, load))) {
+      console.error(problem);
+      process.exitCode = 1;
+    }
   }
-} finally {
-  for (const problem of problems) console.error(problem);
-  await node.stop('SIGKILL');
-  await cluster.remove();
-}
-process.exitCode = problems.size > 0 ? 1 : 0;
+});

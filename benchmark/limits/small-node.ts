@@ -1,0 +1,76 @@
+/** A cluster of one real node with a small heap, and with node-probe.ts preloaded. */
+
+import assert from 'node:assert/strict';
+import { connect } from 'node:net';
+import { createInterface } from 'node:readline';
+
+import { chooseHeapOptions } from '../../src/program/semi-space.ts';
+import { waitForReadiness } from '../../src/testing/cluster-readiness.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
+import { startCommand } from '../../test/e2e/run-command.ts';
+import { patientTiming, waitTimeoutMs } from '../../test/e2e/wait-timeout.ts';
+import { multibulk } from './loads.ts';
+import type { ProbeReport } from './node-probe.ts';
+
+export interface SmallNode {
+  readonly port: number;
+  /** Rejects if the node has died. */
+  report(): Promise<ProbeReport>;
+}
+
+const boundMs = 3 * 3_600_000;
+
+/** Starts the node, passes it to `use` once it is ready, and then removes it. */
+export async function withSmallNode(
+  heapMebibytes: number,
+  use: (node: SmallNode) => Promise<void>,
+): Promise<void> {
+  const settings = { n: 1, r: 1, w: 1, groups: ['{}'], durability: 'never', timing: patientTiming };
+  const cluster = await TemporaryCluster.create({ nodes: 1, settings });
+  const nodeOptions = [
+    ...chooseHeapOptions(1).flags,
+    `--max-old-space-size=${heapMebibytes}`,
+    `--import=${import.meta.resolve('./node-probe.ts')}`,
+  ];
+  const serve = ['serve', '--id', 'n1', '-c', cluster.local.configPath, '-d', cluster.dataDirectory('n1')];
+  const { child, result } = startCommand(serve, { nodeOptions, boundMs });
+  const kill = (): boolean => child.kill('SIGKILL');
+  process.once('exit', kill);
+  const lines = createInterface(child.stderr ?? assert.fail())[Symbol.asyncIterator]();
+  const report = async (): Promise<ProbeReport> => {
+    child.kill('SIGUSR2');
+    for (let line = await lines.next(); line.done !== true; line = await lines.next()) {
+      const json = /probe: (\{.*)/.exec(line.value)?.[1];
+      if (json !== undefined) return JSON.parse(json) as ProbeReport;
+    }
+    throw new Error(`the node has died: ${(await result).stderr.slice(-2_000)}`);
+  };
+  try {
+    await waitForReadiness(
+      { settings: cluster.local.settings, started: cluster.nodes, running: cluster.nodes },
+      waitTimeoutMs,
+    );
+    await use({ port: cluster.node('n1').address.port, report });
+  } finally {
+    process.off('exit', kill);
+    kill();
+    await result;
+    await cluster.remove();
+  }
+}
+
+/** Sends commands of ASCII words in one pipeline, on a new connection. Resolves to the first error, if there is one. */
+export async function sendPipeline(
+  { port }: SmallNode,
+  commands: readonly (readonly string[])[],
+): Promise<string | undefined> {
+  const socket = connect(port, '127.0.0.1').setEncoding('latin1');
+  socket.write([...commands, ['QUIT']].map(multibulk).join(''));
+  let replies = '';
+  socket.on('data', (more: string) => (replies += more)).on('error', () => undefined);
+  await new Promise((resolve) => socket.on('close', resolve));
+  return (
+    /^-(.*)/m.exec(replies)?.[1] ??
+    (replies.endsWith('+OK\r\n') ? undefined : 'the node has closed the connection')
+  );
+}
