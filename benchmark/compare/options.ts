@@ -2,6 +2,7 @@
 
 import { parseArgs } from 'node:util';
 
+import { patientTiming } from '../../test/e2e/wait-timeout.ts';
 import { comparisons, type Effort } from './comparisons.ts';
 import type { Load } from './loads.ts';
 import { shapes, type Shape } from './shapes.ts';
@@ -88,7 +89,7 @@ export function parsePlans(args: string[]): {
     const settings = [...(comparison.settings ?? []), ...(values.setting ?? []).map(parseSetting)];
     return select(shapes, values.shape ?? comparison.shapes).map(([shapeName, shape]) => ({
       title: `${name}: ${shapeName}`,
-      shape,
+      shape: values.quick === true ? withLongTimeout(shape) : shape,
       loads,
       settings,
       effort,
@@ -96,6 +97,11 @@ export function parsePlans(args: string[]): {
   });
   if (plans.length === 0) throw new Error('these options select no row; --help lists the loads and shapes');
   return { plans, versions };
+}
+
+/** A quick run meets cold nodes, perhaps on a busy machine, where healthy requests can outlast the default timeout. */
+function withLongTimeout(shape: Shape): Shape {
+  return (variant) => shape({ ...variant, cluster: { timing: patientTiming, ...variant.cluster } });
 }
 
 function parseSetting(json: string): Setting {
