@@ -5,6 +5,7 @@ import { promisify } from 'node:util';
 
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { waitForReadiness } from '../../src/testing/cluster-readiness.ts';
 import type { RunningServer } from '../../test/support/servers/server-process.ts';
 import { startVersion, type RunningStore } from '../suite/store-cluster.ts';
 
@@ -42,6 +43,12 @@ export async function startRegions(
       throw new Error(`the home of the keys did not change to ${home}`);
   };
   try {
+    // Regions cannot be linked while either is still creating its key groups.
+    for (const { cluster } of [eu, us])
+      await waitForReadiness(
+        { settings: cluster.local.settings, started: cluster.nodes, running: cluster.nodes },
+        movedWithinMs,
+      );
     await run(eu, 'regions', 'add', 'us', us.urls[0]?.host ?? '', '--here', 'eu');
     await moveKeys();
     return { urls: eu.urls, pids: [...eu.pids, ...us.pids], stop };
