@@ -6,6 +6,7 @@ import { existsSync, mkdtempSync, readFileSync, rmdirSync, writeFileSync } from 
 import { join } from 'node:path';
 
 import type { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
+import { serveArgs } from '../../test/e2e/serve-process.ts';
 
 /** The sources would need more memory than the package, to strip their types. */
 const program = join(import.meta.dirname, '../../dist/cli/main.js');
@@ -39,7 +40,7 @@ export class LimitedNode {
     writeFileSync(join(cgroup, limitFile), String(limit.bytes));
     for (const file of ['memory.swap.max', 'memory.swappiness'].filter(has))
       writeFileSync(join(cgroup, file), '0');
-    const serve = ['serve', '--id', id, '-c', cluster.local.configPath, '-d', cluster.dataDirectory(id)];
+    const serve = serveArgs(cluster, id);
     const enter = 'echo $$ > "$0/cgroup.procs"; exec "$@"';
     // In a session of its own, the node does not share its CPU time with the load generator.
     this.#child = spawn('sh', ['-ec', enter, cgroup, process.execPath, program, ...serve], {

@@ -8,6 +8,7 @@ import { chooseHeapOptions } from '../../src/program/semi-space.ts';
 import { waitForReadiness } from '../../src/testing/cluster-readiness.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { startCommand } from '../../test/e2e/run-command.ts';
+import { serveArgs } from '../../test/e2e/serve-process.ts';
 import { patientTiming, waitTimeoutMs } from '../../test/e2e/wait-timeout.ts';
 import { multibulk } from './loads.ts';
 import type { ProbeReport } from './node-probe.ts';
@@ -32,8 +33,7 @@ export async function withSmallNode(
     `--max-old-space-size=${heapMebibytes}`,
     `--import=${import.meta.resolve('./node-probe.ts')}`,
   ];
-  const serve = ['serve', '--id', 'n1', '-c', cluster.local.configPath, '-d', cluster.dataDirectory('n1')];
-  const { child, result } = startCommand(serve, { nodeOptions, boundMs });
+  const { child, result } = startCommand(serveArgs(cluster, 'n1'), { nodeOptions, boundMs });
   const kill = (): boolean => child.kill('SIGKILL');
   process.once('exit', kill);
   const lines = createInterface(child.stderr ?? assert.fail())[Symbol.asyncIterator]();

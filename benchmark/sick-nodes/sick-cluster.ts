@@ -7,9 +7,9 @@
  *   u1…u3    the follower region, if there is one
  */
 
-import { execFile, execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { execFile, execFileSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, cpSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { setDefaultCACertificates } from 'node:tls';
@@ -19,13 +19,13 @@ import defaults from '../../nodes.json' with { type: 'json' };
 import { formatAddress, type Address } from '../../src/program/address.ts';
 import { credentialsVariable } from '../../src/program/api-client/credentials.ts';
 import { checkHealth, checkReadiness } from '../../src/program/api-client/health-check.ts';
-import { childEnvironment } from '../../src/program/compile-cache.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { openLocalCluster } from '../../src/server/local-cluster/local-cluster.ts';
 import { waitForReadiness } from '../../src/testing/cluster-readiness.ts';
 import { FaultNetwork } from '../../test/e2e/faults/fault-network.ts';
 import { RedisConnections, type RedisAccess } from '../../test/e2e/faults/redis-connections.ts';
 import { mainPath, runCommand, startCommand } from '../../test/e2e/run-command.ts';
+import { spawnNode } from '../../test/e2e/serve-process.ts';
+import { until } from '../../test/support/wait.ts';
 import type { StatusRun } from './status-verdict.ts';
 
 export const sickId = 'n1';
@@ -113,36 +113,34 @@ export class SickCluster {
       const words = ['regions', 'add', 'us', formatAddress(this.addressOf(follower)), '--here', 'eu'];
       const { code, stderr } = await runCommand([...words, '--config', this.#configOf(sickId)]);
       if (code !== 0) throw new Error(`the regions were not linked: ${stderr}`);
-      for (const id of this.followerIds) await waitFor(`${id} to be ready`, () => this.isReady(id));
+      for (const id of this.followerIds) await until(() => this.isReady(id), `${id} is not ready`);
     }
-    await waitFor(`${sickId} to be the master`, async () => {
+    await until(async () => {
       if ((await this.findMaster()) === sickId) return true;
       await this.#askSentinel('FAILOVER');
       await sleep(1_000);
       return false;
-    });
+    }, `${sickId} is not the master`);
   }
 
   /** Starts a node, and starts it again whenever it exits by itself. */
   start(id: string): void {
     const { earlier, logFolder, diskLibrary } = this.#plan;
-    const [command, ...words] = this.network.commandOf(id);
-    words.push(
-      process.execPath,
-      earlier?.ids.includes(id) === true ? earlier.main : mainPath,
+    const serve = [
       'serve',
       '--id',
       id,
-    );
-    words.push('--config', this.#configOf(id), '--data-dir', join(this.folderOf(id), 'data'));
-    words.push('--sentinel-listen', `:${sentinelPort}`);
-    const sickDisk = id === sickId && { LD_PRELOAD: diskLibrary, SICK_DISK_FLAGS: this.flagFolder };
-    const log = openSync(join(logFolder, `${id}.log`), 'a');
-    const child = spawn(command, words, {
-      env: { ...childEnvironment(), ...sickDisk },
-      stdio: ['ignore', log, log],
+      '--config',
+      this.#configOf(id),
+      '--data-dir',
+      join(this.folderOf(id), 'data'),
+    ];
+    const child = spawnNode([...serve, '--sentinel-listen', `:${sentinelPort}`], {
+      logPath: join(logFolder, `${id}.log`),
+      prefix: this.network.commandOf(id),
+      main: earlier?.ids.includes(id) === true ? earlier.main : mainPath,
+      env: id === sickId ? { LD_PRELOAD: diskLibrary, SICK_DISK_FLAGS: this.flagFolder } : {},
     });
-    closeSync(log);
     this.#processes.set(id, child);
     child.once('exit', (code, signal) => {
       this.#processes.delete(id);
@@ -231,12 +229,7 @@ export class SickCluster {
     for (const id of ids) this.start(id);
     const { settings } = await openLocalCluster({ config, dataDir: dataFolder });
     for (const { id, address } of settings.nodes)
-      await waitFor(`${id} to start`, async () => (await checkHealth(address)).kind === 'ok');
+      await until(async () => (await checkHealth(address)).kind === 'ok', `${id} has not started`);
     await waitForReadiness({ settings, started: settings.nodes, running: settings.nodes }, startMsMax);
   }
-}
-
-async function waitFor(what: string, condition: () => Promise<boolean>): Promise<void> {
-  if (!(await waitUntil(condition, { timeoutMs: startMsMax })))
-    throw new Error(`timed out waiting for ${what}`);
 }

@@ -17,7 +17,7 @@ import { withoutReferenceRedis } from '../support/redis/reference-redis.ts';
 import { withoutProgram } from '../support/skips.ts';
 import { mainPath, startCommand } from './run-command.ts';
 import { followUntilCaughtUp } from './run-follow.ts';
-import { eventually } from './runbooks/manual.ts';
+import { eventually } from '../support/wait.ts';
 
 const skip = withoutReferenceRedis() || withoutProgram('openssl');
 /** The keys outside the cache. They are the least recently used, so they would be evicted first. */

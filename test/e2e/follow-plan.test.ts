@@ -19,7 +19,7 @@ import { withoutReferenceRedis } from '../support/redis/reference-redis.ts';
 import { withoutProgram } from '../support/skips.ts';
 import { followUntilCaughtUp } from './run-follow.ts';
 import { repositoryRoot, runCommand } from './run-command.ts';
-import { eventually } from './runbooks/manual.ts';
+import { eventually } from '../support/wait.ts';
 import { patientTiming } from './wait-timeout.ts';
 
 const limit = 8 * 1024 * 1024;

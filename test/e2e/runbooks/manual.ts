@@ -39,5 +39,3 @@ export async function planAndApply(
     assert.ok(await isDone());
   });
 }
-
-export { eventually } from '../../support/wait.ts';
