@@ -179,6 +179,8 @@ function chooseHeadings({
   if (kind === 'contended-prefix')
     return ['Transactions conflict across nodes', 'Use one node, or add a key group'];
   if (kind === 'slow-prefix') return ['Scripts wait for a shared key', 'Consider a key group'];
+  if (kind === 'serial-waits') return ['A command holds up its connection', 'Change how the client sends it'];
+  if (kind === 'connection-backlog') return ['A client has a backlog', 'Shed load, or add capacity'];
   if (kind === 'big-value') return ['A value is big', 'Transfer less of it'];
   if (kind === 'slow-script') return ['A script is slow', 'Shorten the script'];
   return [`${node} is slow`, `Check the ${kind === 'slow-disk' ? 'disk' : 'machine'} of ${node}`];

@@ -61,6 +61,16 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is overloaded and rejects {{ $value | humanize }} requests a second'
           help: docs/operations/troubleshooting.md#alerts
+      - alert: MiniDynamoConnectionBacklog
+        # The finding rules out short bursts that add up over many connections. A bulk load of three minutes does not fire this.
+        expr: >-
+          rate(mini_dynamo_connection_backlog_seconds_total[5m]) > 0.5
+          and on (job, namespace) mini_dynamo_finding{kind="connection-backlog"}
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Commands queue up in the Redis clients of {{ $labels.instance }}: run mini-dynamo status'
+          help: docs/operations/troubleshooting.md#alerts
       - alert: MiniDynamoStandsStill
         # One delay is counted each second, so this is the fraction of seconds with a delay above 250 ms.
         expr: >-

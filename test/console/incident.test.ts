@@ -120,6 +120,19 @@ test('a proposed key group comes with its command, also behind another finding',
   assert.equal(detect([hotKey, proposal])?.action.command, command);
 });
 
+test('a waiting client is shown with its remedy, and no node is blamed', () => {
+  for (const [kind, title] of [
+    ['serial-waits', 'A command holds up its connection'],
+    ['connection-backlog', 'A client has a backlog'],
+  ] as const) {
+    const incident = detect([{ kind, client: 'web', summary: 'Client "web" waits.', remedy: 'Fix it.' }]);
+    assert.deepEqual(
+      [incident?.cause, incident?.action.text],
+      [{ title, text: 'Client "web" waits.' }, 'Fix it.'],
+    );
+  }
+});
+
 test('a sick node or a broken link is not shown as a node to start', () => {
   const cases = [
     [{ kind: 'crash-loop', node: 'n3' }, 'n3 keeps restarting', 'restarting'],

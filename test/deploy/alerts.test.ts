@@ -31,6 +31,9 @@ const healthy = {
   'quorum_misses_total{operation="write"}': growing(1),
   healthy: always(1),
   overload_refusals_total: growing(1),
+  // Many connections have short bursts all the time. A bulk load of three minutes is a finding for one more.
+  connection_backlog_seconds_total: growing(600),
+  'finding{kind="connection-backlog"}': '_x5 1x4 stale',
   event_loop_delay_seconds_count: growing(60),
   'event_loop_delay_seconds_bucket{le="0.25"}': growing(59),
   'hint_age_seconds{target="n2"}': always(60),
@@ -96,6 +99,11 @@ const faults: readonly Fault[] = [
     alert: 'Overloaded',
     told: { overload_refusals_total: growing(120) },
     summary: 'n1 is overloaded and rejects 2 requests a second',
+  },
+  {
+    alert: 'ConnectionBacklog',
+    told: { connection_backlog_seconds_total: growing(55), 'finding{kind="connection-backlog"}': always(1) },
+    summary: 'Commands queue up in the Redis clients of n1: run mini-dynamo status',
   },
   {
     alert: 'StandsStill',

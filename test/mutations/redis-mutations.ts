@@ -228,6 +228,14 @@ export const redisMutations: readonly Mutation[] = [
     tests: [connections],
   },
   {
+    name: 'redis-bursts-no-finding',
+    guarantee: 'bursts with pauses between them are not reported as a backlog or as serial waits',
+    file: 'src/frontends/redis/pipeline/wait-meters.ts',
+    find: 'this.#idleMs + Math.max(0, atMs - this.#endMs) <= this.waitedMs / 3',
+    replace: 'true',
+    tests: ['test/simulation/connection-waits.test.ts'],
+  },
+  {
     name: 'redis-slow-reader-held',
     guarantee: 'nothing more is fetched for a Redis client that does not read its replies',
     file: 'src/frontends/redis/connection/redis-connection.ts',

@@ -9,6 +9,7 @@
 import { LatencyHistogram } from '../../core/latency/latency-histogram.ts';
 import { limits } from '../../core/limits.ts';
 import { toBinaryText } from '../values/text-codec.ts';
+import { ClientWaits } from './client-waits.ts';
 import { PrefixTraffic } from './prefix-traffic.ts';
 import { redactSecrets } from './recent-requests.ts';
 import { TopKeys } from './top-keys.ts';
@@ -95,6 +96,7 @@ export class Traffic {
   /** Hash tags by their requests, each with the name of one of its keys. A tag's group is one record, so it gets hot like one key. */
   readonly tags = new TopKeys<string>();
   readonly prefixes = new PrefixTraffic();
+  readonly clients = new ClientWaits();
   /** Scripts by the CPU milliseconds that their runs took after the first time slice. */
   readonly scripts = new TopKeys<ScriptDetail>();
   /** The milliseconds for which this process did not run, under the names `paused` and `throttled`. */
@@ -185,14 +187,15 @@ export class Traffic {
     this.#restartSampling();
   }
 
-  /** Forgets the last minute's keys, scripts and pauses. The counts stay, since metrics must not decrease. */
+  /** Forgets the last minute's keys, scripts, pauses and clients. The counts stay, since metrics must not decrease. */
   clearRankings(): void {
     for (const ranking of this.#rankings) ranking.clear();
     this.#restartSampling();
   }
 
   get #rankings(): readonly Pick<TopKeys, 'endInterval' | 'clear'>[] {
-    return [...Object.values(this.keys), this.tags, this.prefixes, this.scripts, this.lostTime];
+    const { keys, tags, prefixes, scripts, lostTime, clients } = this;
+    return [...Object.values(keys), tags, prefixes, scripts, lostTime, clients.backlogs, clients.serial];
   }
 
   #restartSampling(): void {

@@ -5,6 +5,7 @@ import { diagnose } from '../../../src/frontends/http/monitoring/diagnosis.ts';
 import { adviseGroups, listCandidates } from '../../../src/frontends/http/monitoring/group-advice.ts';
 import { sampleIntervalMs } from '../../../src/frontends/http/monitoring/recent-load.ts';
 import { buildReport } from '../../../src/frontends/http/monitoring/traffic-routes.ts';
+import type { Session } from '../../../src/frontends/redis/session.ts';
 import type { Workers } from './simulated-workers.ts';
 
 /** Adds a job as BullMQ does: the key of the job is not declared. */
@@ -29,8 +30,15 @@ export async function keepRunning(
 }
 
 /** The diagnosis of the first node's traffic. */
-export async function readDiagnosis(harness: Workers): Promise<Pick<TrafficPage, 'findings' | 'hot_keys'>> {
-  const { node, history } = harness.connect(harness.machine(1)).session.server;
+export function readDiagnosis(harness: Workers): Promise<Pick<TrafficPage, 'findings' | 'hot_keys'>> {
+  return diagnoseServer(harness.connect(harness.machine(1)).session.server);
+}
+
+/** The diagnosis of one Redis frontend's traffic. */
+export async function diagnoseServer({
+  node,
+  history,
+}: Session['server']): Promise<Pick<TrafficPage, 'findings' | 'hot_keys'>> {
   const { prefixes } = history.traffic;
   const report = await buildReport(
     { node, history, recentLoad: { intervals: [] }, masterId: () => undefined, processStats: undefined },

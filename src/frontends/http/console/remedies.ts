@@ -23,6 +23,19 @@ export const remedies = {
   addCapacity: 'If the load has many keys, add nodes, or workers on spare cores.',
 } as const;
 
+/** The remedies for a Redis connection whose commands queue up. Their trials are in test/simulation/connection-waits.test.ts. */
+export const connectionRemedies = {
+  separate: (command: string): string =>
+    `Send ${command} on a connection of its own. Two connections have no common order, so a dependent command must await the reply.`,
+  splitByKey: (command: string): string =>
+    `Replace ${command} with one ${command === 'MSET' ? 'SET' : command} per key, in a pipeline. ` +
+    'These are not atomic even within a key group, and keep no order with commands on other keys.',
+  unwrapReads: (): string =>
+    'Send the reads without MULTI, in a pipeline. They then see no common snapshot, and keep no order with commands on other keys.',
+  shedLoad:
+    'Unless the backlog is a bulk load, make the application refuse requests while 100 commands await a reply: docs/operations/troubleshooting.md#overload.',
+} as const;
+
 /** What to do about a request that spent most of its time in a phase. */
 export const remediesByReason: Readonly<Record<RequestPhase, string>> = {
   pipeline: `Look for an earlier slow request of the connection. ${remedies.ownConnection} ${remedies.unorderKeys}`,

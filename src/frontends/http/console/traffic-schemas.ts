@@ -9,11 +9,12 @@ const findingSchema = z.object({
   kind: z
     .string()
     .describe(
-      'unresponsive-node, crash-loop, no-descriptors, flapping-node, limping-node, paused-node, slow-disk, slow-node, broken-link, slow-link, slow-script, big-value, contended-prefix, slow-prefix or hot-key',
+      'unresponsive-node, crash-loop, no-descriptors, flapping-node, limping-node, paused-node, slow-disk, slow-node, broken-link, slow-link, slow-script, big-value, contended-prefix, slow-prefix, hot-key, serial-waits or connection-backlog',
     ),
   node: z.string().exactOptional(),
   peer: z.string().exactOptional().describe('the other end of a link'),
   script: z.string().exactOptional().describe("a script's SHA-1, or a function's name"),
+  client: z.string().exactOptional().describe("a Redis client's name, or else its user, library or address"),
   ...keyFields,
   prefixes: z.array(z.string()).exactOptional().describe('the key groups that are proposed'),
   groups: z.string().exactOptional().describe('the argument of "settings --groups" that adds them'),
@@ -115,6 +116,8 @@ const peerViewSchema = z.object({
 });
 export type PeerView = z.infer<typeof peerViewSchema>;
 
+const clientWaitSchema = z.object({ client: z.string(), waited_ms: z.number() });
+
 /** One node's measurements, in a form that can be added up. */
 export const nodeTrafficSchema = z.object({
   intervals: z.array(
@@ -140,6 +143,8 @@ export const nodeTrafficSchema = z.object({
   }),
   contended_prefixes: z.array(prefixConflictsSchema).exactOptional(),
   slow_prefixes: z.array(slowPrefixSchema).exactOptional(),
+  backlogs: z.array(clientWaitSchema).exactOptional(),
+  serial_waits: z.array(clientWaitSchema.extend({ command: z.string(), shape: z.string() })).exactOptional(),
   prefix_requests: z
     .array(z.object({ prefix: z.string(), plain: z.number(), other: z.number() }))
     .exactOptional()

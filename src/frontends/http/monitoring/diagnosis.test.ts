@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ClientWaits } from '../../recent/client-waits.ts';
 import type { KeyRanking, NodeTraffic } from '../console/traffic-schemas.ts';
 import { diagnose } from './diagnosis.ts';
 import type { MemberTraffic } from './sick-nodes.ts';
+import { reportWaits } from './waiting-clients.ts';
 
 function rank(sums: Readonly<Record<string, number>> = {}, max = 1): KeyRanking {
   const top = Object.entries(sums).map(([key, sum]) => ({ key, sum, count: sum / max, max }));
@@ -120,4 +122,38 @@ test('slow scripts get no key group proposed while a fault explains them, and hi
     diagnose([{ id: 'n1', ...member(signs) }], proposal).findings.map(({ kind }) => kind);
   assert.deepEqual(listKinds({ slow_disk: true }), ['slow-disk']);
   assert.deepEqual(listKinds(victimSigns), ['paused-node', 'slow-prefix']);
+});
+
+/** Two members report both kinds of waits. The third, like a node of 0.9.0, has no such fields. */
+function diagnoseWaits(client: string, third = member()): ReturnType<typeof diagnose>['findings'] {
+  const waits = new ClientWaits();
+  waits.recordBacklog(client, 10_000);
+  waits.recordSerial(client, { command: 'FCALL', shape: 'other' }, 4_000);
+  const waiting = { ...member(), report: { ...(member().report ?? assert.fail()), ...reportWaits(waits) } };
+  return diagnose([waiting, waiting, third].map((each, index) => ({ ...each, id: `n${index + 1}` })))
+    .findings;
+}
+
+test("a client's waits add up over the members that report them", () => {
+  const [serial, backlog, ...others] = diagnoseWaits('web');
+  assert.match(serial?.summary ?? '', /"web" .* FCALL .* total of 8\b/);
+  assert.match(backlog?.summary ?? '', /"web" .* total of 20\b/);
+  assert.deepEqual(others, []);
+});
+
+test('a slow disk comes before the waits of clients, and does not hide them', () => {
+  const findings = diagnoseWaits('web', member({ slow_disk: true }));
+  assert.deepEqual(
+    findings.map(({ kind }) => kind),
+    ['slow-disk', 'serial-waits', 'connection-backlog'],
+  );
+  assert.match(findings[2]?.remedy ?? '', /^Fix the other findings first/);
+});
+
+test("a client's name is escaped, shortened and cleared of tokens", () => {
+  const findings = diagnoseWaits(`\u001b[2J\n\u202e mdt_${'s'.repeat(32)} ${'x'.repeat(10_000)}`);
+  assert.equal(findings.length, 2);
+  assert.doesNotMatch(JSON.stringify(findings), /mdt_|x{129}/);
+  for (const { summary } of findings)
+    assert.match(summary, /client "\\u001b\[2J\\n\\u202e \(redacted\) x+…"/);
 });

@@ -24,6 +24,7 @@ import {
   formatLostTimeRemedy,
   type MemberTraffic,
 } from './sick-nodes.ts';
+import { findBacklogs, findSerialWaits } from './waiting-clients.ts';
 
 type KeyTally = KeyRanking['top'][number];
 type Rankings = NodeTraffic['keys'];
@@ -91,9 +92,11 @@ export function diagnose(
     delays,
     findBusyKey(rankings),
   ];
+  // The waits of a connection are listed beside any cause, since their remedies help regardless.
+  const findings = [...(candidates.find(({ length }) => length > 0) ?? []), ...findSerialWaits(reports)];
   return {
     hot_keys: listHotKeys(rankings, groupAdvice?.prefixes ?? []),
-    findings: [...(candidates.find(({ length }) => length > 0) ?? [])],
+    findings: [...findings, ...findBacklogs(reports, findings)],
   };
 }
 

@@ -148,6 +148,12 @@ const loadMetrics: readonly Metric[] = [
     read: (sources) => sumCounters(sources, 'admission.refused.late', 'admission.refused.full'),
   },
   {
+    name: 'mini_dynamo_connection_backlog_seconds_total',
+    type: 'counter',
+    help: 'Time that Redis connections have spent at their limit while further commands waited, summed over connections.',
+    read: ({ traffic }) => toSeconds(traffic.clients.atLimitMs),
+  },
+  {
     name: 'mini_dynamo_admission_limit',
     type: 'gauge',
     help: 'Current limit on client requests in flight.',

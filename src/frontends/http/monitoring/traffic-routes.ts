@@ -29,6 +29,7 @@ import { adviseGroups, candidatesMax, listCandidates } from './group-advice.ts';
 import type { ProcessStats } from './metric-table.ts';
 import { intervalsMax, roundToPrecision, sampleIntervalMs, toRate, type RecentLoad } from './recent-load.ts';
 import { isLimping, type MemberTraffic } from './sick-nodes.ts';
+import { reportWaits } from './waiting-clients.ts';
 
 export interface TrafficRoutesOptions {
   readonly node: NodeApi;
@@ -261,6 +262,7 @@ export async function buildReport(
     },
     contended_prefixes: candidates.filter((each) => 'conflicts' in each),
     slow_prefixes: candidates.filter((each) => 'scripts' in each),
+    ...reportWaits(traffic.clients),
     scripts: traffic.scripts
       .list()
       .slice(0, reportedKeysMax)

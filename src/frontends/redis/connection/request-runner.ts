@@ -16,6 +16,7 @@ import { SessionMergePolicy } from '../pipeline/merge-policy.ts';
 import { requestKinds } from '../pipeline/order-rules.ts';
 import { runMerge } from '../pipeline/run-merge.ts';
 import { Scheduler } from '../pipeline/scheduler.ts';
+import { SerialWaitMeter } from '../pipeline/wait-meters.ts';
 import { errorReply, measureReply, nullReply, type Reply } from '../protocol/reply.ts';
 import type { RedisLimits } from '../redis-limits.ts';
 import type { Session } from '../session.ts';
@@ -38,6 +39,7 @@ export class RequestRunner {
   /** The transaction of an `EXEC` that takes it from the session. Such an `EXEC` is a barrier, so only one runs at a time. */
   #barrierTransaction: ExecutedTransaction | undefined;
   #acceptedCount = 0;
+  #serialWaits: SerialWaitMeter | undefined;
   /** When the latest blocking command finished. The wait behind such a command is intended, and does not make a request slow. */
   #unblockedAtMs = 0;
   /** When the latest request finished that was slow only because it had waited for its start. */
@@ -274,6 +276,10 @@ export class RequestRunner {
     const nowMs = this.#session.server.monotonicNow();
     const isBlocking = command?.isBlocking === true;
     if (isBlocking) this.#unblockedAtMs = nowMs;
+    if (pending.queuedAtMs !== 0) {
+      this.#serialWaits ??= new SerialWaitMeter(this.#session);
+      this.#serialWaits.record(pending, this.#measureQueuedMs(pending), nowMs);
+    }
     recordCall(this.#session, {
       name,
       reply,
