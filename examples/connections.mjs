@@ -7,5 +7,5 @@ const url = process.env.REDIS_URL ?? 'redis://127.0.0.1:9001';
 export const redis = new Redis(url);
 export const subscriber = redis.duplicate();
 export const queueConnection = new Redis(url, { maxRetriesPerRequest: null });
-export const nodeRedis = createClient({ url });
+export const nodeRedis = createClient({ url, commandOptions: { timeout: 10000 } });
 await nodeRedis.on('error', (error) => console.error(String(error))).connect();

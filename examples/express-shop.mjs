@@ -26,9 +26,9 @@ async function ship({ data: { id, cart } }) {
 await subscriber.on('message', (_channel, id) => console.log(`shipped ${id}`)).subscribe('shipped');
 
 const app = express();
-// The cluster lists rl: and cache: in "redisUnordered", so the limiter does not wait for the connection's other writes.
-// That setting is never for locks or queues, such as shop:.
-const limits = new LimitStore({ prefix: 'rl:', sendCommand: (...args) => redis.call(...args) });
+// The limiter has a connection of its own, so its scripts and the shop's other commands do not wait for each other.
+const limiter = redis.duplicate();
+const limits = new LimitStore({ prefix: 'rl:', sendCommand: (...args) => limiter.call(...args) });
 app.use(rateLimit({ store: limits, windowMs: 60_000, limit: 10_000 }));
 const sessions = new SessionStore({ client: nodeRedis });
 app.use(

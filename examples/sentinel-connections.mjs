@@ -35,6 +35,7 @@ const socket = { tls: true, ...tls, connectTimeout: 1000, socketTimeout: 3000, r
 export const nodeRedis = createSentinel({
   name: 'mymaster',
   sentinelRootNodes: sentinels,
+  commandOptions: { timeout: 10000 },
   sentinelClientOptions: { socket, pingInterval: 1000 },
   nodeClientOptions: { socket, pingInterval: 1000, ...login },
 });
