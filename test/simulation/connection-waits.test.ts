@@ -135,7 +135,7 @@ for (const pipeline of [
     await withApplication(
       async (application) => {
         await prepare(application);
-        await application.serve(steps, { rate: 400 / 25, seconds: 7 });
+        await application.serve(steps, { rate: 400 / 25, seconds: 12 });
         findings = await application.readFindings();
       },
       { slowdown: 25 },
@@ -144,7 +144,7 @@ for (const pipeline of [
     assert.match(finding.summary, new RegExp(`client "web" queued behind one ${pipeline.split(' ')[0]} `));
     await withApplication(async (application) => {
       await prepare(application);
-      const beforeMs = await application.serve(steps, { rate: 400, seconds: 0.3 });
+      const beforeMs = await application.serve(steps, { rate: 400, seconds: 0.4 });
       application.follow(finding);
       const afterMs = await application.serve(steps, { rate: 400, seconds: 0.6 });
       context.diagnostic(`${beforeMs.toFixed(0)} ms before, ${afterMs.toFixed(0)} ms after`);
