@@ -258,3 +258,13 @@ test('only the dropped nodes are named as missing from the nodes file', () => {
     /^n1 ran with a nodes file that dropped nodes, and data from that side is on n3, n4, n5\. /,
   );
 });
+
+test("a client's waits hide no advice on the nodes", () => {
+  const owners = [{ id: 'n3', level: false, last_compared_ms: 5, unfinished: 1, ahead: 2, last_error: '' }];
+  const state = member('n1', { antiEntropy: { ...inSync, owners }, load: { queued: 4 } });
+  const waits = { kind: 'serial-waits', client: 'web', summary: '', remedy: 'Split it.' };
+  const advise = (...causes: Finding[]): readonly string[] =>
+    statusAdvice([state], (word) => word, 0, causes);
+  assert.equal(advise().length, 2);
+  assert.deepEqual(advise(waits), ['Split it.', ...advise()]);
+});

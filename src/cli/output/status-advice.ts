@@ -6,7 +6,7 @@
 
 import { defaultQuorum } from '../../core/config.ts';
 import { raiseRunbook } from '../../core/ring/replication-factor.ts';
-import { isFault } from '../../frontends/http/console/finding-kinds.ts';
+import { explainsSymptoms, isFault } from '../../frontends/http/console/finding-kinds.ts';
 import { remedies } from '../../frontends/http/console/remedies.ts';
 import type { Finding } from '../../frontends/http/console/traffic-schemas.ts';
 import { formatSlowDiskRemedy } from '../../frontends/http/monitoring/diagnosis.ts';
@@ -102,7 +102,7 @@ export function statusAdvice(
   const perMember = members.flatMap((member) => [
     ...healthAdvice(member),
     ...maintenanceAdvice(member, command, nowMs),
-    ...(causes.length === 0 ? overloadAdvice(member) : []),
+    ...(causes.some(explainsSymptoms) ? [] : overloadAdvice(member)),
   ]);
   // Skip repair advice while members are unreachable, because replicas cannot converge until those members are back.
   const repair =
@@ -460,7 +460,7 @@ function repairAdvice(
   causes: readonly Finding[],
 ): readonly string[] {
   // Whatever slows requests also makes replicas lag. They catch up once it is gone, and a repair would only add load.
-  const isLagExplained = causes.length > 0 && antiEntropy?.enabled === true;
+  const isLagExplained = causes.some(explainsSymptoms) && antiEntropy?.enabled === true;
   // Under load, a comparison often finds a replica a few writes behind. A repair helps only if comparisons fail or do not run.
   const needsRepair = ({
     level: isInSync,

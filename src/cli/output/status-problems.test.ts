@@ -128,3 +128,12 @@ test('equal users, a cluster without users, and a node that reports no digest ca
   for (const digest of ['a', null])
     assert.deepEqual(warnOfUsers({ n1: digest, 'n1.2': digest, n2: undefined, n3: digest }), []);
 });
+
+test("a client's waits explain no problem of the nodes", () => {
+  const backlog = { kind: 'connection-backlog', client: 'web', summary: '', remedy: '' };
+  for (const state of [
+    member('n1', { readiness: { kind: 'failed', message: 'no quorum' } }),
+    member('n1', { floor: { partitions: [{ partition: 0, floor_ms: 0, reason: 'held back' }] } }),
+  ])
+    assert.deepEqual(listProblems([state], [backlog], 0), listProblems([state], [], 0));
+});

@@ -3,6 +3,7 @@
  * report alike is said once. Like the advice, the sorting depends only on structured fields, never on the wording of a message.
  */
 
+import { explainsSymptoms } from '../../frontends/http/console/finding-kinds.ts';
 import type { Finding } from '../../frontends/http/console/traffic-schemas.ts';
 import type { RequestsPage } from '../../frontends/http/console/console-schemas.ts';
 import { requestWarnings } from '../../frontends/http/monitoring/recent-requests-json.ts';
@@ -68,7 +69,8 @@ export function listProblems(
   ];
   // A missing quorum comes first if nothing explains it, as in a cluster that has become too small.
   const unready = mergeAlike(members, describeReadiness);
-  const isExplained = faults.length + findings.length > 0;
+  const hasDiagnosis = findings.some(explainsSymptoms);
+  const isExplained = faults.length > 0 || hasDiagnosis;
   const causes = isExplained ? faults : unready;
   const lostIds = new Set(members.flatMap(listLostPeers));
   const symptoms = [
@@ -79,8 +81,7 @@ export function listProblems(
     ...mergeAlike(members, (member) => describeBacklog(member, lostIds)),
     ...describeStalledFloors(members, lostIds),
   ];
-  const isCauseKnown =
-    findings.length > 0 || members.some(({ state }) => state === 'slow' || state === 'silent');
+  const isCauseKnown = hasDiagnosis || members.some(({ state }) => state === 'slow' || state === 'silent');
   const memberWarnings = mergeAlike(members, ({ id, peers, requests, regions, ring }) => [
     ...describeQuorums(id, ring),
     ...describeUnknownNodes(id, regions?.unknown_nodes),
@@ -93,7 +94,7 @@ export function listProblems(
     ...describeZoneRisks(members),
     ...memberWarnings,
   ];
-  return causes.length + findings.length > 0
+  return causes.length > 0 || hasDiagnosis
     ? { causes, consequences: symptoms, warnings }
     : { causes, consequences: [], warnings: [...symptoms, ...warnings] };
 }

@@ -14,3 +14,8 @@ const faultKinds: ReadonlySet<string> = new Set([
 export function isFault({ kind }: Finding): boolean {
   return faultKinds.has(kind);
 }
+
+/** Whether a finding can explain the symptoms of nodes. The waits of a client on its own connection cannot. */
+export function explainsSymptoms({ client }: Finding): boolean {
+  return client === undefined;
+}
