@@ -56,7 +56,8 @@ async function measureCost(): Promise<Figures> {
  * due. The backlog is gone once neither the unfinished calls nor the overdue ones amount to a quarter of a second.
  */
 async function measureSpike(): Promise<Figures> {
-  await runClosedLoop({ callers: 128, durationMs: job.durationMs / 2 });
+  // These callers must fit in the client's queue, or its refusals would lower the capacity.
+  await runClosedLoop({ callers: 128, durationMs: job.durationMs });
   const { perSecond: capacity } = await runClosedLoop({ callers: 128, durationMs: job.durationMs / 4 });
   let [dueMs, pendingCount, inTimeCount] = [performance.now(), 0, 0];
   const endMs = dueMs + job.durationMs;

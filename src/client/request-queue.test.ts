@@ -208,3 +208,16 @@ test('`queuedCallsMax` refuses no later request of a call, which would leave its
     await store.run(spike ?? assert.fail('no write was sent'));
   }
 });
+
+test('with `queuedCallsMax`, a few quick replies among slow ones do not raise the limit [slow]', async () => {
+  const store = new VirtualStore();
+  const db = store.client(['http://a'], { queuedCallsMax: 2_000 });
+  let [inFlightCount, peakCount] = [0, 0];
+  store.travel = async () => {
+    peakCount = Math.max(peakCount, ++inFlightCount);
+    await store.sleep(store.requests.length % 3 === 0 ? 5 : 450);
+    inFlightCount--;
+  };
+  assert.deepEqual(await store.run(burst(1_500, (key) => db.put(key, 1))), []);
+  assert.ok(peakCount < 200, String(peakCount));
+});
