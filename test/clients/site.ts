@@ -153,11 +153,14 @@ export class Site {
         socketTimeout: 2_000,
       }),
     );
+    let current: Redis | undefined;
     setInterval(() => {
       // In Redis, only a message that is published at the master reaches all servers. In mini-dynamo, any does.
       const connected = publishers.filter(({ status }) => status === 'ready');
-      for (const publisher of this.#system === 'mini-dynamo' ? connected.slice(-1) : connected)
-        publisher.publish(channel, 'text').catch(() => {});
+      // Do not return to a node that has just started: its messages reach nobody until its peers have connected.
+      if (current?.status !== 'ready' || current.options.host === hostOf(victim)) current = connected.at(-1);
+      for (const publisher of this.#system === 'mini-dynamo' ? [current] : connected)
+        publisher?.publish(channel, 'text').catch(() => {});
     }, publishEveryMs);
   }
 
