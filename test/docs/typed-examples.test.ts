@@ -44,7 +44,7 @@ test('every TypeScript example compiles in strict TypeScript [slow]', (context) 
   for (const page of pages) {
     const text = readFileSync(path.join(root, page), 'utf8');
     for (const [, code = ''] of text.matchAll(/```ts\n([\s\S]*?)```/g)) {
-      const isWhole = !/\bdb\./.test(code) || code.includes('const db =');
+      const isWhole = !/\bdb\.|= connect\(/.test(code) || code.includes('const db =');
       const name = `${path.basename(page, '.md')}-${++count}.mts`;
       writeFileSync(path.join(folder, name), isWhole ? code : beginning + code);
     }
