@@ -18,7 +18,7 @@ import { logPathOf } from '../../src/server/local-cluster/node-log.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { hashPassword, hashToken } from '../../src/frontends/access/password-hash.ts';
-import { until } from '../support/wait.ts';
+import { eventually, until } from '../support/wait.ts';
 import { serveArgs } from './serve-process.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 import { mainPath, repositoryRoot, runCommand } from './run-command.ts';
@@ -45,6 +45,11 @@ describe('nodes that speak TLS with clients and with each other', () => {
     });
     await install('node');
     await cluster.launch();
+    // `launch` waits only until the nodes respond, and `waitForPeers` has no credentials.
+    await eventually(async () => {
+      const { stdout } = await runCommand(['status', ...place()]);
+      assert.equal(stdout.match(/^n\d +\S+ +yes +yes .* TLS +yes /gm)?.length, 3, stdout);
+    });
   });
   after(() => cluster.remove());
 
