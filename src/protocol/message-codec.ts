@@ -3,7 +3,7 @@
  *
  *   0  u8   protocol version, 1
  *   1  u8   kind; 64 is added for a traced request (traced-frame.ts)
- *   2  u16  monotonic time of the requester when it sent the request, in ticks (peers/rpc/request-age.ts); echoed in replies
+ *   2  u16  monotonic time of the sender, in ticks (`MessageHeader.sentTick`)
  *   4  u32  placement epoch
  *   8  u32  incarnation of the requester
  *  12  u32  sequence

@@ -24,7 +24,10 @@ export interface MessageHeader {
   /** The requester's incarnation. The reply echoes it. */
   readonly incarnation: number;
   readonly sequence: number;
-  /** The requester's monotonic time as a 16-bit tick count. The receiver uses it to estimate how long the request was in transit. */
+  /**
+   * The sender's monotonic time as a 16-bit tick count. It shows how long a request was in transit, and reveals the receiver's freezes.
+   * Replies between regions, and those of releases before 0.10.0, echo the request's tick instead.
+   */
   readonly sentTick: number;
   /** The highest reading of the sender's hybrid logical clock. */
   readonly clock: HlcTime;

@@ -28,6 +28,7 @@ import type { LeaseKeeper } from './consensus/lease-keeper.ts';
 import type { KeyWatch } from './pubsub/key-watch.ts';
 import type { MessageExchange } from './pubsub/message-exchange.ts';
 import type { PageExchange } from './pages/page-exchange.ts';
+import { toReplyTick } from './peers/clock/freeze-detector.ts';
 import type { NodeClock } from './peers/clock/node-clock.ts';
 import type { RemoteCalls } from './peers/rpc/remote-calls.ts';
 import { describeFailure } from './peers/rpc/traced-calls.ts';
@@ -107,7 +108,9 @@ export class RequestHandler {
       const message = decodeMessage(frame, this.#options.partitioner);
       // Keeps the clocks of communicating nodes close. A timestamp too far ahead is not adopted.
       if (!nodeClock.observePeer(from.id, message.header.clock)) observer.count('clock.refused');
+      const nowMs = clock.monotonicNow();
       if (message.type === 'reply') {
+        nodeClock.freezeDetector.onMessage(from.id, message.header.sentTick, nowMs);
         this.#findRequester(message.header, message.reply).onReply(from, message.header, message.reply);
         return;
       }
@@ -119,10 +122,9 @@ export class RequestHandler {
           return;
         }
       }
-      const nowMs = clock.monotonicNow();
       if (request.kind === 'ping') {
-        if (requestAge.onPing(from.id, header, nowMs)) nodeClock.freezeDetector.forgetPings(from.id);
-        nodeClock.freezeDetector.onPing(from.id, header, nowMs);
+        requestAge.onPing(from.id, header, nowMs);
+        nodeClock.freezeDetector.onMessage(from.id, header.sentTick, nowMs);
       }
       // Measure the transit time of heartbeats too, so that a baseline is known even when there is little other traffic.
       const ageMs = requestAge.measure(from.id, header, nowMs);
@@ -187,12 +189,13 @@ export class RequestHandler {
   /** Returns false if the transport has dropped the reply. */
   #sendReply(
     from: PeerIdentity,
-    { epoch, incarnation, sequence, sentTick }: MessageHeader,
+    { epoch, incarnation, sequence, sentTick: requestTick }: MessageHeader,
     reply: Reply,
     span: Span | undefined,
   ): boolean {
     span?.end({ problem: describeFailure(reply) });
-    const { nodeClock, transport, observer } = this.#options;
+    const { nodeClock, transport, observer, clock } = this.#options;
+    const sentTick = toReplyTick(clock.monotonicNow(), requestTick);
     const frame = encodeReply(
       { epoch, incarnation, sequence, sentTick, clock: nodeClock.advertisedTimestamp },
       reply,

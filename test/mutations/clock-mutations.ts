@@ -189,9 +189,26 @@ export const clockMutations: readonly Mutation[] = [
     name: 'wake-pings-reveal-freeze',
     guarantee: 'a node of an idle cluster notices its freeze (B6)',
     file: 'src/replica/request-handler.ts',
-    find: 'nodeClock.freezeDetector.onPing(from.id, header, nowMs);',
+    find: 'nodeClock.freezeDetector.onMessage(from.id, header.sentTick, nowMs);',
     replace: '',
     tests: ofSleeps,
+  },
+  {
+    name: 'wake-replies-reveal-freeze',
+    guarantee: 'an abandoned update replaces no newer write, even if no heartbeat has arrived (B6)',
+    file: 'src/replica/request-handler.ts',
+    find: 'nodeClock.freezeDetector.onMessage(from.id, message.header.sentTick, nowMs);',
+    replace:
+      "if (message.reply.kind === 'pong') nodeClock.freezeDetector.onMessage(from.id, message.header.sentTick, nowMs);",
+    tests: ofSleeps,
+  },
+  {
+    name: 'wake-echo-is-no-reading',
+    guarantee: 'a peer of an earlier release does not look like pause after pause (B6)',
+    file: 'src/replica/peers/clock/freeze-detector.ts',
+    find: 'isEcho ? undefined',
+    replace: 'false ? undefined',
+    tests: ofFreezes,
   },
   {
     name: 'wake-timestamps-reveal-freeze',
@@ -285,8 +302,8 @@ export const clockMutations: readonly Mutation[] = [
     name: 'wake-throttling-is-no-freeze',
     guarantee: 'a throttled node keeps granting leases (B6)',
     file: 'src/replica/peers/clock/freeze-detector.ts',
-    find: 'const sampleAgeMsMax = 30_000;',
-    replace: 'const sampleAgeMsMax = 0;',
+    find: 'atMs: sentAtMs',
+    replace: 'atMs: nowMs',
     tests: ofFreezes,
   },
   {

@@ -27,6 +27,7 @@ const cases: Record<string, Partial<SleepCase> & { readonly nodes?: number; read
   'a freeze of two workers [slow]': { workers: 2 },
   'a freeze of two workers without messages [slow]': { workers: 2, losesMessages: true },
   'a freeze of a second in an idle cluster [slow]': { durationMicros: second },
+  'a freeze of a second without messages [slow]': { durationMicros: second, losesMessages: true },
   'a freeze while another node is down [slow]': { hasMachineDown: true },
   'a freeze of 4 s under load [slow]': { durationMicros: 4 * second, isBusy: true },
   'a freeze of one of 12 nodes [slow]': { durationMicros: 4 * second, nodes: 12 },

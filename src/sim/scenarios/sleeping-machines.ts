@@ -113,13 +113,11 @@ export async function runSleep(
   for (const node of running) work.push(probes.call(node, 'GET in-flight'));
   await world.sleep(random.between(1, latencyMicrosMax));
 
-  // Without the peers' heartbeats, only the newer write's timestamp may reveal a freeze, and only if it exceeds the allowed skew.
-  const abandonAtMicros = sleep.kind === 'freeze' && sleep.losesMessages ? evidenceMicros : 0;
-  if (sleep.who === 'one' && sleep.durationMicros > abandonAtMicros + second / 2) {
+  if (sleep.who === 'one') {
     // A worker forwards the updates of some keys to another one.
     const updates = Array.from({ length: plan.workers === 1 ? 1 : 8 }, () => 'GETSET' as const);
     for (const command of ['SET' as const, ...updates]) {
-      after(abandonAtMicros, async () => {
+      after(0, async () => {
         const check = await probes.abandonWrite(command, { sleeper, awake });
         await world.sleep(sleep.durationMicros + recoveryMicros);
         await check(awake);

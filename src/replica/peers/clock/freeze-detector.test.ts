@@ -4,7 +4,7 @@ import { bytes, second, someValue, withSimCluster } from '../../../../test/suppo
 import type { NodeId } from '../../../core/config.ts';
 import { sleepMachines } from '../../../sim/machine-sleep.ts';
 import { toTick } from '../rpc/request-age.ts';
-import { FreezeDetector } from './freeze-detector.ts';
+import { FreezeDetector, toReplyTick } from './freeze-detector.ts';
 
 const peer = 'n2' as NodeId;
 
@@ -28,15 +28,31 @@ class Pair {
       this.nowMs += 500;
       this.peerMs += 500 * peerRate;
       if (Math.max(aheadMs, timestampAheadMs) > 500) this.detector.onFutureTimestamp(peer, this.nowMs);
-      this.detector.onPong(peer, { aheadMs, roundTripMs: delayMs + 1 });
+      this.pong({ aheadMs, delayMs });
       this.ping(delayMs);
     }
   }
 
+  pong({ aheadMs = 0, delayMs = 1, isEcho = false } = {}): void {
+    const sentAtMs = this.nowMs - delayMs - 1;
+    const tick = isEcho ? toTick(sentAtMs) : toReplyTick(this.peerMs - delayMs, toTick(sentAtMs));
+    this.detector.onMessage(peer, tick, this.nowMs);
+    this.detector.onPong(peer, { aheadMs, sentAtMs, nowMs: this.nowMs });
+  }
+
   ping(delayMs = 1): void {
-    this.detector.onPing(peer, { sentTick: toTick(this.peerMs - delayMs) }, this.nowMs);
+    this.detector.onMessage(peer, toTick(this.peerMs - delayMs), this.nowMs);
   }
 }
+
+test('a peer whose monotonic clock equals this one reveals a freeze too', () => {
+  const pair = new Pair();
+  pair.peerMs = pair.nowMs;
+  pair.pong();
+  pair.peerMs += 300;
+  pair.ping();
+  assert.equal(pair.detector.freezeCount, 1);
+});
 
 test('the pings that waited through a freeze reveal it once', () => {
   const pair = new Pair();
@@ -79,7 +95,7 @@ const harmless: Record<string, (pair: Pair) => void> = {
     for (let index = 0; index < 40; index++) {
       pair.nowMs += 500;
       pair.peerMs += 500;
-      pair.detector.onPong(peer, { aheadMs: 0, roundTripMs: 1 });
+      pair.pong();
       pair.ping(400);
     }
   },
@@ -87,6 +103,15 @@ const harmless: Record<string, (pair: Pair) => void> = {
   'the drift of an hour without contact': (pair) => {
     pair.nowMs += 3_600_000;
     pair.peerMs += 3_603_000;
+  },
+  'a slewed clock that is rarely probed': (pair) => {
+    pair.nowMs += 12_000;
+    pair.peerMs += 13_000;
+  },
+  'a peer of an earlier release, whose pongs echo the tick,': (pair) => {
+    pair.peerMs = pair.nowMs + 5_000;
+    pair.pong({ isEcho: true });
+    pair.ping();
   },
   "a peer's restart": (pair) => {
     pair.peerMs += 5_000;

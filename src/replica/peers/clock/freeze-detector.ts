@@ -6,39 +6,35 @@
  * it, in two ways:
  *
  * - A timestamp is beyond the allowed skew, although the peer's clock used to agree with the cluster time.
- * - A ping arrives earlier than the peer's previous pings allow. This covers an idle cluster, whose timestamps do not advance.
+ * - A ping or a reply arrives earlier than the peer's latest pong allows. This covers an idle cluster, whose timestamps do not advance.
  *
- * A timestamp counts again only once the clocks have agreed again, and a ping is compared only with recent ones. So a clock that is
- * merely wrong, fast or slow does not look like one freeze after another.
+ * A timestamp counts again only once the clocks have agreed again, and each pong replaces the previous one. So a clock that is merely
+ * wrong, fast or slow does not look like one freeze after another.
  */
 
 import type { NodeId } from '../../../core/config.ts';
 import { isSameIncarnation, type IncarnationId } from '../../../core/ring/incarnation.ts';
 import { subtractTicks, tickMs, toTick } from '../rpc/request-age.ts';
-import { driftMax } from './member-clocks.ts';
 
-/** The shortest freeze that pings reveal. It equals the shortest stall. */
+/** The shortest freeze that an early message reveals. It equals the shortest stall. */
 const earlyMsMin = 250;
-/** Tick counts wrap around, so a ping that seems even earlier is more likely from a peer that was frozen for minutes. */
+/** Tick counts wrap around, so a message that seems even earlier is more likely from a peer that was frozen for minutes. */
 const earlyMsMax = 60_000;
-/** A ping is compared with the fastest of at least this many, since any one of them may have been delayed. */
-const samplesMin = 3;
-/** Further samples are kept this long. On a throttled or busy node, many pings in a row wait, although its own probes return quickly. */
-const sampleAgeMsMax = 30_000;
+/** How much faster a peer's monotonic clock may run. chrony slews a clock by up to a twelfth. */
+const slewMax = 0.1;
 
-interface PingSample {
-  /** The time of arrival minus the peer's time of sending. */
-  readonly offsetTicks: number;
-  readonly receivedAtMs: number;
-  /** The round trip before the ping, as an estimate of its longest transit time. */
-  readonly roundTripMs: number;
+/** The tick for a reply. Releases before 0.10.0 echo the request's tick, so a reading of this clock must differ from that. */
+export function toReplyTick(nowMs: number, requestTick: number): number {
+  const tick = toTick(nowMs);
+  return tick === requestTick ? toTick(nowMs - tickMs) : tick;
 }
 
 interface PeerState {
   readonly incarnation: IncarnationId;
-  samples: readonly PingSample[];
-  /** Set from a pong until the next ping. Only that ping is sampled, so a backlog of late pings gives one sample. */
-  roundTripMs: number | undefined;
+  /** The `sentTick` of the peer's latest ping or reply. */
+  latestTick: number;
+  /** At `atMs`, the peer's monotonic clock was not past `tick`. Delays can only loosen this bound. */
+  bound: { readonly atMs: number; readonly tick: number } | undefined;
   /** Whether the peer's clock and timestamps have agreed with the cluster time since the last freeze. */
   wasInStep: boolean;
   /** Whether the peer may have sent a future timestamp since its last pong. */
@@ -74,11 +70,13 @@ export class FreezeDetector {
       this.#resetPeer(peer, incarnation);
   }
 
-  /** `aheadMs` is how far the peer's wall clock is ahead of the cluster time. */
-  onPong(peer: NodeId, { aheadMs, roundTripMs }: Record<'aheadMs' | 'roundTripMs', number>): void {
+  /** Called after `onMessage`. `aheadMs` is how far the peer's wall clock is ahead of the cluster time, and `sentAtMs` is the probe's. */
+  onPong(peer: NodeId, { aheadMs, sentAtMs, nowMs }: Record<'aheadMs' | 'sentAtMs' | 'nowMs', number>): void {
     const state = this.#peers.get(peer);
     if (state === undefined) return;
-    state.roundTripMs = roundTripMs;
+    const isEcho = state.latestTick === toTick(sentAtMs);
+    state.bound = isEcho ? undefined : { atMs: sentAtMs, tick: state.latestTick };
+    const roundTripMs = nowMs - sentAtMs;
     // The margin keeps a clock at the limit of the skew from counting each time that it crosses the limit.
     state.wasInStep ||= aheadMs + roundTripMs <= 0.9 * this.#clockSkewMsMax && !state.hasSentFutureTimestamp;
     state.hasSentFutureTimestamp = false;
@@ -92,47 +90,31 @@ export class FreezeDetector {
     if (state.wasInStep) this.#onFreeze(nowMs);
   }
 
-  onPing(peer: NodeId, { sentTick }: { readonly sentTick: number }, nowMs: number): void {
+  /** Called for each ping and reply. */
+  onMessage(peer: NodeId, sentTick: number, nowMs: number): void {
     const state = this.#peers.get(peer);
     if (state === undefined) return;
-    const { samples, roundTripMs } = state;
-    const offsetTicks = toTick(nowMs) - sentTick;
-    const isEarlierThan = (sample: PingSample, index: number): boolean => {
-      const earlyMs = subtractTicks(sample.offsetTicks, offsetTicks) * tickMs;
-      // One slow round trip must not hide freezes for as long as its sample is kept.
-      if (index < samples.length - samplesMin) return earlyMs >= earlyMsMin;
-      const errorMs = sample.roundTripMs + driftMax * (nowMs - sample.receivedAtMs);
-      return earlyMs - errorMs >= earlyMsMin && earlyMs <= earlyMsMax;
-    };
-    if (samples.length >= samplesMin && samples.every(isEarlierThan)) return this.#onFreeze(nowMs);
-    if (roundTripMs === undefined) return;
-    const kept = samples.filter(
-      ({ receivedAtMs }, index) =>
-        nowMs - receivedAtMs < sampleAgeMsMax || index > samples.length - samplesMin,
-    );
-    state.samples = [...kept, { offsetTicks, receivedAtMs: nowMs, roundTripMs }];
-    state.roundTripMs = undefined;
-  }
-
-  /** Called if the peer's monotonic clock has fallen behind, since its earlier pings would then hide a freeze of this machine. */
-  forgetPings(peer: NodeId): void {
-    const state = this.#peers.get(peer);
-    if (state !== undefined) state.samples = [];
+    state.latestTick = sentTick;
+    if (state.bound === undefined) return;
+    const elapsedMs = nowMs - state.bound.atMs;
+    const earlyMs = subtractTicks(sentTick, state.bound.tick + Math.floor(elapsedMs / tickMs)) * tickMs;
+    if (earlyMs >= earlyMsMin + slewMax * elapsedMs && earlyMs <= earlyMsMax) this.#onFreeze(nowMs);
   }
 
   #onFreeze(nowMs: number): void {
     this.freezeCount++;
     this.#detectedAtMs = nowMs;
     // The other messages that have waited through this freeze must not count it again.
-    for (const [peer, { incarnation }] of this.#peers) this.#resetPeer(peer, incarnation);
+    for (const [peer, { incarnation, latestTick }] of this.#peers)
+      this.#resetPeer(peer, incarnation, latestTick);
     for (const listener of this.#listeners) listener();
   }
 
-  #resetPeer(peer: NodeId, incarnation: IncarnationId): void {
+  #resetPeer(peer: NodeId, incarnation: IncarnationId, latestTick = 0): void {
     this.#peers.set(peer, {
       incarnation,
-      samples: [],
-      roundTripMs: undefined,
+      latestTick,
+      bound: undefined,
       wasInStep: false,
       hasSentFutureTimestamp: true,
     });

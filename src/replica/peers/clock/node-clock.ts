@@ -415,7 +415,7 @@ export class NodeClock {
     if (isBeyondLimit) this.observe({ wallMs: confirmedMs + 1, counter: 0 });
     const [clusterMs, nowMs] = [this.wallNow, this.monotonicNow];
     if (this.#exceedsSkew(wallMs, clusterMs)) this.#memberClocks.recordFutureReading(peer, wallMs);
-    this.freezeDetector.onPong(peer, { aheadMs: wallMs - clusterMs, roundTripMs: nowMs - sentAtMs });
+    this.freezeDetector.onPong(peer, { aheadMs: wallMs - clusterMs, sentAtMs, nowMs });
     this.#majorityClock.recordReading(
       peer,
       this.#memberClocks.recordReading(peer, wallMs, { sentAtMs, nowMs }),

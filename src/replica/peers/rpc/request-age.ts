@@ -55,13 +55,12 @@ export class RequestAge {
 
   /**
    * Call it before `measure`. A ping that follows a pong is younger than the pong's probe. If it measures older, the baseline is wrong.
-   * Other requests prove nothing: large ones are overtaken, and those of the next epoch are deferred. Returns whether it was wrong.
+   * Other requests prove nothing: large ones are overtaken, and those of the next epoch are deferred.
    */
-  onPing(sender: string, ping: SentMessage, nowMs: number): boolean {
+  onPing(sender: string, ping: SentMessage, nowMs: number): void {
     const sinceProbeMs = nowMs - (this.#answeredProbesMs.get(sender) ?? -Infinity);
     const isWrong = this.measure(sender, ping, nowMs) > sinceProbeMs + ageErrorMs;
     if (isWrong) this.#baselines.delete(sender);
-    return isWrong;
   }
 
   /** The queueing delay of a message in milliseconds; 0 for the first message of an incarnation. */
