@@ -33,6 +33,8 @@ const { values } = parseArgs({
 });
 const timeoutMs = 1000 * Number(values.timeout);
 
+// The tests have their own process groups, which only the handlers of `exit` stop.
+for (const name of ['SIGINT', 'SIGTERM']) process.once(name, () => process.exit(130));
 process.exitCode = await main();
 
 async function main(): Promise<number> {

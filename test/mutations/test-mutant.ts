@@ -130,15 +130,11 @@ function run(root: string, { args, file }: Command, timeoutMs: number): Promise<
       isOverdue = true;
       killGroup();
     }, timeoutMs);
-    const onInterrupt = (): never => {
-      killGroup();
-      process.exit(130);
-    };
-    process.once('SIGINT', onInterrupt);
+    process.once('exit', killGroup);
     child.on('error', reject);
     child.on('close', (code) => {
       clearTimeout(timer);
-      process.off('SIGINT', onInterrupt);
+      process.off('exit', killGroup);
       resolve({ exitCode: isOverdue ? undefined : (code ?? 1), output });
     });
   });

@@ -39,7 +39,7 @@ function listSimulatorJobs({ seed, seeds, since }: JobOptions): readonly Job[] {
   return defineJobs(
     { minutesMax: 300 },
     {
-      mutants: `npm run --silent mutants${since === undefined ? '' : ` -- --since ${since}`}`,
+      mutants: `npm run --silent mutants -- --timeout 240${since === undefined ? '' : ` --since ${since}`}`,
       regressions: 'node test/mutations/search-regressions.ts',
       'seeds/scenarios': `node bin/mini-dynamo.mjs simulate --seed ${seed} --seeds ${seeds}`,
       'seeds/connections': `node test/simulation/connection-seeds.ts --seed ${Number(seed) + Number(seeds)} --seeds ${Math.ceil(Number(seeds) / 4)}`,
