@@ -206,8 +206,8 @@ export const clockMutations: readonly Mutation[] = [
     name: 'wake-echo-is-no-reading',
     guarantee: 'a peer of an earlier release does not look like pause after pause (B6)',
     file: 'src/replica/peers/clock/freeze-detector.ts',
-    find: 'isEcho ? undefined',
-    replace: 'false ? undefined',
+    find: 'if (!mayBeEcho) ',
+    replace: '',
     tests: ofFreezes,
   },
   {

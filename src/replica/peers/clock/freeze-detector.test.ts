@@ -54,6 +54,20 @@ test('a peer whose monotonic clock equals this one reveals a freeze too', () => 
   assert.equal(pair.detector.freezeCount, 1);
 });
 
+test('an echo is no reading, even if the probe got its tick after a delay', () => {
+  for (let delayMs = 0; delayMs < 100; delayMs++) {
+    const pair = new Pair();
+    pair.detector.onConnected(peer, { incarnation: 2, life: 2 });
+    const sentAtMs = pair.nowMs;
+    pair.nowMs += delayMs + 1;
+    pair.peerMs = pair.nowMs + 5_000;
+    pair.detector.onMessage(peer, toTick(sentAtMs + delayMs), pair.nowMs);
+    pair.detector.onPong(peer, { aheadMs: 0, sentAtMs, nowMs: pair.nowMs });
+    pair.ping();
+    assert.equal(pair.detector.freezeCount, 0, `after ${delayMs} ms`);
+  }
+});
+
 test('the pings that waited through a freeze reveal it once', () => {
   const pair = new Pair();
   for (const freezeCount of [1, 2]) {
@@ -109,6 +123,7 @@ const harmless: Record<string, (pair: Pair) => void> = {
     pair.peerMs += 13_000;
   },
   'a peer of an earlier release, whose pongs echo the tick,': (pair) => {
+    pair.detector.onConnected(peer, { incarnation: 2, life: 2 });
     pair.peerMs = pair.nowMs + 5_000;
     pair.pong({ isEcho: true });
     pair.ping();

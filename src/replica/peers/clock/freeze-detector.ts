@@ -74,8 +74,10 @@ export class FreezeDetector {
   onPong(peer: NodeId, { aheadMs, sentAtMs, nowMs }: Record<'aheadMs' | 'sentAtMs' | 'nowMs', number>): void {
     const state = this.#peers.get(peer);
     if (state === undefined) return;
-    const isEcho = state.latestTick === toTick(sentAtMs);
-    state.bound = isEcho ? undefined : { atMs: sentAtMs, tick: state.latestTick };
+    const tick = state.latestTick;
+    // The probe got its tick from a later reading of the clock than `sentAtMs`.
+    const mayBeEcho = subtractTicks(tick, toTick(sentAtMs)) >= 0 && subtractTicks(toTick(nowMs), tick) >= 0;
+    if (!mayBeEcho) state.bound = { atMs: sentAtMs, tick };
     const roundTripMs = nowMs - sentAtMs;
     // The margin keeps a clock at the limit of the skew from counting each time that it crosses the limit.
     state.wasInStep ||= aheadMs + roundTripMs <= 0.9 * this.#clockSkewMsMax && !state.hasSentFutureTimestamp;
