@@ -58,6 +58,7 @@ export function createNodeServices(
   const regions = createRegionPeers(options, {
     ...{ clock, observer, nodeClock, heartbeat },
     status: () => ({ ...status(), ...master.report() }),
+    stallDetector: () => dependencies.pipeline().coordinator.stallDetector,
     currentComponents: () => ({ membership: membership(), epochState: epochState() }),
   });
   return {

@@ -203,6 +203,14 @@ export const clockMutations: readonly Mutation[] = [
     tests: ofSleeps,
   },
   {
+    name: 'wake-forwards-no-abandoned-write',
+    guarantee: 'a node that has paused forwards no abandoned write to the home region',
+    file: 'src/replica/regions/home-forwarder.ts',
+    find: 'this.#stallDetector().dropIfAbandoned(request.writer)',
+    replace: 'false',
+    tests: ['src/replica/regions/home-forwarder.test.ts'],
+  },
+  {
     name: 'wake-echo-is-no-reading',
     guarantee: 'a peer of an earlier release does not look like pause after pause (B6)',
     file: 'src/replica/peers/clock/freeze-detector.ts',

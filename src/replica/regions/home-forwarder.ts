@@ -29,11 +29,23 @@ import {
   type RefusedOutcome,
 } from '../peers/forwarded-requests.ts';
 import type { OnResult } from '../peers/rpc/remote-calls.ts';
+import type { WaitingClient } from '../requests/admission/departed-clients.ts';
+import type { StallDetector } from '../requests/admission/stall-detector.ts';
+import { clientGoneRefusal } from '../requests/api/write-validation.ts';
 import { regionLimits } from './region-limits.ts';
 
 export interface HomeRegionRequest extends ForwardedRequest {
   /** Any one of the request's keys. The request is sent to a replica of this key if possible. */
   readonly key: Uint8Array;
+  /** The client, unless the request only reads. A write that it has abandoned during a stall of this node is not sent. */
+  readonly writer?: WaitingClient | undefined;
+}
+
+export interface HomeForwarderOptions {
+  readonly observer: Observer;
+  /** See `NodeOptions.serialStart`. */
+  readonly serialStart?: number | undefined;
+  readonly stallDetector: () => Pick<StallDetector, 'waitForPendingEofs' | 'dropIfAbandoned'>;
 }
 
 /** The frontends' interface for forwarding requests to the home region. */
@@ -67,14 +79,19 @@ export class HomeForwarder implements HomeApi {
   hasRemoteHomes = false;
   readonly #transport: RegionTransport;
   readonly #observer: Observer;
+  readonly #stallDetector: HomeForwarderOptions['stallDetector'];
   readonly #homes = new HomeRegions();
   readonly #requests: ForwardedRequests;
 
-  constructor(transport: RegionTransport, observer: Observer, serialStart = 0) {
+  constructor(
+    transport: RegionTransport,
+    { observer, stallDetector, serialStart = 0 }: HomeForwarderOptions,
+  ) {
     const call: RegionTransport['call'] = (...call) => transport.call(...call);
     this.#requests = new ForwardedRequests({ name: 'home', call, observer, serialStart });
     this.#transport = transport;
     this.#observer = observer;
+    this.#stallDetector = stallDetector;
   }
 
   applyRegions(regions: Regions | undefined): void {
@@ -106,6 +123,12 @@ export class HomeForwarder implements HomeApi {
     let refusal: RefusedOutcome = { kind: 'refused', code: 'HOME_AWAY', message };
     const nodes = await this.#transport.findNodes(region, request.key);
     for (const peer of nodes.slice(0, regionLimits.forwardNodesMax)) {
+      if (request.writer !== undefined) {
+        const pendingEofs = this.#stallDetector().waitForPendingEofs();
+        if (pendingEofs !== undefined) await pendingEofs;
+        if (this.#stallDetector().dropIfAbandoned(request.writer))
+          return { kind: 'refused', ...clientGoneRefusal };
+      }
       const outcome = await this.#requests.sendTo(peer, request);
       if (outcome === 'not sent') continue;
       this.#observer.count(`home.${outcome.kind}`);

@@ -9,6 +9,7 @@ import type { NodeOptions } from '../node-options.ts';
 import type { Heartbeat } from '../peers/liveness/heartbeat.ts';
 import type { NodeClock } from '../peers/clock/node-clock.ts';
 import type { EpochState } from '../epoch-state.ts';
+import type { HomeForwarderOptions } from './home-forwarder.ts';
 import { RegionPeers } from './region-peers.ts';
 
 /**
@@ -26,6 +27,7 @@ export function createRegionPeers(
     readonly clock: Clock;
     readonly observer: Observer;
     readonly nodeClock: NodeClock;
+    readonly stallDetector: HomeForwarderOptions['stallDetector'];
     readonly status: () => NodeStatus;
     readonly currentComponents: () => CurrentComponents;
     /** The heartbeat that probes the members of this node's own region. */

@@ -28,6 +28,7 @@ function createPeers(
   onRegionRemoved: (by: string) => void = () => undefined,
 ): RegionPeers {
   const peers = new RegionPeers({
+    stallDetector: () => assert.fail('no write is forwarded'),
     partitioner: murmur3,
     config: { id: e1, timing: defaultTiming, quorum: { n: 1, r: 1, w: 1 } },
     incarnation: 1,

@@ -32,7 +32,6 @@ import {
 } from '../../core/ring/regions.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import { sleep, type Clock } from '../../ports/clock.ts';
-import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity, Transport } from '../../ports/transport.ts';
 import { anyEpoch } from '../../protocol/pubsub-messages.ts';
 import type { ForwardCancel, ForwardRequest } from '../../protocol/forward-messages.ts';
@@ -49,7 +48,7 @@ import { PeerHealth } from '../peers/liveness/peer-health.ts';
 import { RemoteCalls, type OnResult } from '../peers/rpc/remote-calls.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { PeerIncarnation } from '../peers/forwarded-requests.ts';
-import { HomeForwarder } from './home-forwarder.ts';
+import { HomeForwarder, type HomeForwarderOptions } from './home-forwarder.ts';
 import { combineLag } from './region-lag.ts';
 import { regionLimits } from './region-limits.ts';
 import type { RegionStatus } from './regions-api.ts';
@@ -57,16 +56,13 @@ import type { RegionStatus } from './regions-api.ts';
 /** The requests that replicas serve for other regions. The puts are handled like hinted handoff. */
 export type RegionRequest = RequestWith<'any-region' | 'same-epoch'>;
 
-export interface RegionPeersOptions {
+export interface RegionPeersOptions extends HomeForwarderOptions {
   readonly config: Pick<NodeConfig, 'id' | 'timing' | 'quorum'>;
   readonly incarnation: number;
-  /** See `NodeOptions.serialStart`. */
-  readonly serialStart?: number | undefined;
   readonly transport: Transport;
   /** All regions have the same partitioner. */
   readonly partitioner: Partitioner;
   readonly clock: Clock;
-  readonly observer: Observer;
   readonly clockReading: () => HlcTime;
   readonly logEntryCount: () => number;
   readonly onPeerLog: OnPeerLogLength;
@@ -156,7 +152,7 @@ export class RegionPeers {
       call: (peer: NodeId, request: ForwardRequest | ForwardCancel, timeoutMs: number, onResult: OnResult) =>
         this.#controlRpc.call([peer], request, timeoutMs, onResult),
     };
-    this.forwarder = new HomeForwarder(regionTransport, options.observer, options.serialStart);
+    this.forwarder = new HomeForwarder(regionTransport, options);
   }
 
   /** Whether a peer is a node of another region. Called for every frame. */

@@ -111,13 +111,15 @@ export async function forwardToHome(
   { region, target, changes: writes, body }: HomeRequest,
 ): Promise<void> {
   const { key } = writes[0] ?? { key: noBody };
+  const isWrite = exchange.method !== 'GET' && exchange.method !== 'HEAD';
   exchange.timeline.enter('forwarding');
   const result = await node.members.regions.home.send(region, {
     service: httpService,
     key: node.groupOf(key) ?? key,
     content: encodeRequest(exchange, target, body),
+    writer: isWrite ? exchange : undefined,
   });
-  if (result.kind === 'answered' && exchange.method !== 'GET' && exchange.method !== 'HEAD') {
+  if (result.kind === 'answered' && isWrite) {
     const { headers, effects = [] } = decodeForwarded<ReplyHead>(result.content).header;
     const dot = parseLatestEntityTag(String(headers[headers.indexOf('ETag') + 1]));
     const writtenKeys = writes

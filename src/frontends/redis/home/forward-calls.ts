@@ -128,6 +128,10 @@ function mayBlock({ calls: [call], watched }: ForwardedOperation): boolean {
   return watched === undefined && call?.command.isBlocking === true;
 }
 
+function mayWrite({ calls }: ForwardedOperation): boolean {
+  return calls.some(({ command }) => !command.flags.includes('readonly'));
+}
+
 /** A flush must learn that its client has given up, so that it spares later writes (keys/flush.ts). */
 function hasFlush({ calls }: ForwardedOperation): boolean {
   return calls.some(({ command }) => command.permissions.get('') === 'flush');
@@ -161,6 +165,7 @@ async function sendBatch(
     service: callsService,
     key: node.groupOf(storedKey) ?? storedKey,
     content: encodeForwarded(encodeOperations(session, operations)),
+    writer: operations.some(mayWrite) ? session : undefined,
     signal: signal ?? (flushStartMs === undefined ? undefined : session.watchGiveUp()),
     timeoutMs: signal === undefined ? undefined : blockTimeoutMsMax,
   });
