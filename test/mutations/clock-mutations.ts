@@ -211,6 +211,14 @@ export const clockMutations: readonly Mutation[] = [
     tests: ['src/replica/regions/home-forwarder.test.ts'],
   },
   {
+    name: 'wake-reads-peers-before-forwarding',
+    guarantee: 'a node finds its freeze before it forwards a write to the home region (B6)',
+    file: 'src/replica/regions/home-forwarder.ts',
+    find: 'await yieldToEventLoop(this.#clock);',
+    replace: '',
+    tests: ['src/replica/regions/home-forwarder.test.ts'],
+  },
+  {
     name: 'wake-echo-is-no-reading',
     guarantee: 'a peer of an earlier release does not look like pause after pause (B6)',
     file: 'src/replica/peers/clock/freeze-detector.ts',

@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import { second, withTwoRegions } from '../../../test/support/sim/two-regions.ts';
 import { SimRedis } from '../../sim/clients/sim-redis.ts';
 import { WakeProbes } from '../../sim/clients/wake-probes.ts';
-import { sleepMachines } from '../../sim/machine-sleep.ts';
+import { sleepKinds, sleepMachines } from '../../sim/machine-sleep.ts';
 
-for (const kind of ['stop', 'suspend'] as const) {
+for (const kind of sleepKinds) {
   test(`after a ${kind}, a node forwards all writes but the abandoned ones [slow]`, () =>
     withTwoRegions({}, async (regions) => {
       const { world, eu, us } = regions;
@@ -16,7 +16,11 @@ for (const kind of ['stop', 'suspend'] as const) {
       const [sleeper, awake] = us.nodes;
       assert.ok(sleeper !== undefined && awake !== undefined);
       const [, reply, ...checks] = await Promise.all([
-        sleepMachines(world, [sleeper], { kind, durationMicros: second }),
+        sleepMachines(world, [sleeper], {
+          kind,
+          durationMicros: second,
+          wallLateMicros: kind === 'freeze' ? second : undefined,
+        }),
         probes.call(sleeper, 'SET patient 1'),
         probes.abandonWrite('SET', { sleeper, awake }),
         probes.abandonWrite('GETSET', { sleeper, awake }),

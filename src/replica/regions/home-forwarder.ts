@@ -16,6 +16,7 @@ import { keyBytes } from '../../core/record/key-bytes.ts';
 import { HomeRegions } from '../../core/ring/home-regions.ts';
 import { anyRegion } from '../../core/ring/home-transfer.ts';
 import type { Regions } from '../../core/ring/regions.ts';
+import { yieldToEventLoop, type Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity } from '../../ports/transport.ts';
 import type { ForwardCancel, ForwardRequest } from '../../protocol/forward-messages.ts';
@@ -42,6 +43,7 @@ export interface HomeRegionRequest extends ForwardedRequest {
 }
 
 export interface HomeForwarderOptions {
+  readonly clock: Clock;
   readonly observer: Observer;
   /** See `NodeOptions.serialStart`. */
   readonly serialStart?: number | undefined;
@@ -78,6 +80,7 @@ export interface RegionTransport {
 export class HomeForwarder implements HomeApi {
   hasRemoteHomes = false;
   readonly #transport: RegionTransport;
+  readonly #clock: Clock;
   readonly #observer: Observer;
   readonly #stallDetector: HomeForwarderOptions['stallDetector'];
   readonly #homes = new HomeRegions();
@@ -85,11 +88,12 @@ export class HomeForwarder implements HomeApi {
 
   constructor(
     transport: RegionTransport,
-    { observer, stallDetector, serialStart = 0 }: HomeForwarderOptions,
+    { clock, observer, stallDetector, serialStart = 0 }: HomeForwarderOptions,
   ) {
     const call: RegionTransport['call'] = (...call) => transport.call(...call);
     this.#requests = new ForwardedRequests({ name: 'home', call, observer, serialStart });
     this.#transport = transport;
+    this.#clock = clock;
     this.#observer = observer;
     this.#stallDetector = stallDetector;
   }
@@ -124,8 +128,9 @@ export class HomeForwarder implements HomeApi {
     const nodes = await this.#transport.findNodes(region, request.key);
     for (const peer of nodes.slice(0, regionLimits.forwardNodesMax)) {
       if (request.writer !== undefined) {
-        const pendingEofs = this.#stallDetector().waitForPendingEofs();
-        if (pendingEofs !== undefined) await pendingEofs;
+        // Only the peers' messages reveal a freeze, and their sockets may be read after the client's.
+        await yieldToEventLoop(this.#clock);
+        await this.#stallDetector().waitForPendingEofs();
         if (this.#stallDetector().dropIfAbandoned(request.writer))
           return { kind: 'refused', ...clientGoneRefusal };
       }

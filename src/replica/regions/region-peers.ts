@@ -31,7 +31,7 @@ import {
   type RegionNode,
 } from '../../core/ring/regions.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
-import { sleep, type Clock } from '../../ports/clock.ts';
+import { sleep } from '../../ports/clock.ts';
 import type { PeerIdentity, Transport } from '../../ports/transport.ts';
 import { anyEpoch } from '../../protocol/pubsub-messages.ts';
 import type { ForwardCancel, ForwardRequest } from '../../protocol/forward-messages.ts';
@@ -62,7 +62,6 @@ export interface RegionPeersOptions extends HomeForwarderOptions {
   readonly transport: Transport;
   /** All regions have the same partitioner. */
   readonly partitioner: Partitioner;
-  readonly clock: Clock;
   readonly clockReading: () => HlcTime;
   readonly logEntryCount: () => number;
   readonly onPeerLog: OnPeerLogLength;
