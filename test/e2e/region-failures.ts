@@ -175,7 +175,8 @@ const failures: Readonly<Record<string, () => Promise<void>>> = {
     await copy.start();
     await assertHas(copy, backedUpValues);
     await copy.run('regions', 'remove', 'us');
-    assert.ok((await request(copy, 'key0', { method: 'PUT', body: 'only in the copy' })).ok);
+    const reply = await request(copy, 'key0', { method: 'PUT', body: 'only in the copy' });
+    assert.ok(reply.ok, await reply.text());
     await assertConverges();
     await assertHas(copy, new Map([...backedUpValues, ['key0', 'only in the copy']]));
     await copy.kill();
