@@ -117,7 +117,9 @@ export async function runSleep(
     // A worker forwards the updates of some keys to another one.
     const updates = Array.from({ length: plan.workers === 1 ? 1 : 8 }, () => 'GETSET' as const);
     for (const command of ['SET' as const, ...updates]) {
-      after(0, async () => {
+      // Without news, a plain write gets the time at which the freeze began, which clock skew may put ahead of the newer write's.
+      const isUnaware = command === 'SET' && sleep.kind === 'freeze' && sleep.losesMessages;
+      after(isUnaware ? plan.timing.clockSkewMsMax * 1_000 : 0, async () => {
         const check = await probes.abandonWrite(command, { sleeper, awake });
         await world.sleep(sleep.durationMicros + recoveryMicros);
         await check(awake);
