@@ -135,6 +135,8 @@ const failures: Readonly<Record<string, () => Promise<void>>> = {
     await us.wipe();
     await addUs();
     await assertHas(us);
+    // Writes during the initial sync would delay its end, and the move below would be refused for that reason.
+    await assertConverges();
     await eventually(async () => assert.match(await eu.run('regions'), /its clocks are .* behind/));
     const startMs = Date.now();
     await write(eu);
