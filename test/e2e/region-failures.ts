@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { responseTable } from '../../src/frontends/http/openapi/response-table.ts';
-import { eventually } from '../support/wait.ts';
+import { eventually, until } from '../support/wait.ts';
 import { FaultNetwork } from './faults/fault-network.ts';
 import { FaultRegion } from './faults/fault-regions.ts';
 import { exitWithParent, isInNetworkNamespace, runInNetworkNamespace } from './faults/network-namespace.ts';
@@ -91,7 +91,16 @@ async function assertConverges(): Promise<void> {
   }
 }
 
-const addUs = (): Promise<string> => eu.run('regions', 'add', 'us', us.addressOf(), '--here', 'eu');
+/** Nodes that have just started refuse this until they are in sync. Any other refusal fails at once. */
+async function addRegion(region: FaultRegion, ...words: readonly string[]): Promise<void> {
+  await until(async () => {
+    const { code, stderr } = await runCommand(['regions', 'add', ...words, '--addr', region.addressOf()]);
+    if (code !== 0) assert.match(stderr, /all nodes must be up and in sync/);
+    return code === 0;
+  }, 'the nodes are not in sync');
+}
+
+const addUs = (): Promise<void> => addRegion(eu, 'us', us.addressOf(), '--here', 'eu');
 
 /** They run in this order, since the last one changes the nodes. */
 const failures: Readonly<Record<string, () => Promise<void>>> = {
@@ -198,7 +207,7 @@ const failures: Readonly<Record<string, () => Promise<void>>> = {
     eu.launch();
     await eu.waitForExit();
     await eu.wipe();
-    await us.run('regions', 'add', 'eu', eu.addressOf(), '--here', 'us');
+    await addRegion(us, 'eu', eu.addressOf(), '--here', 'us');
     await assertConverges();
     await us.run('settings', '--home', '=eu');
     await write(eu);
