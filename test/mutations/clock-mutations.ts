@@ -200,7 +200,7 @@ export const clockMutations: readonly Mutation[] = [
     find: 'nodeClock.freezeDetector.onMessage(from.id, message.header.sentTick, nowMs);',
     replace:
       "if (message.reply.kind === 'pong') nodeClock.freezeDetector.onMessage(from.id, message.header.sentTick, nowMs);",
-    tests: ofSleeps,
+    tests: ofFreezes,
   },
   {
     name: 'wake-forwards-no-abandoned-write',

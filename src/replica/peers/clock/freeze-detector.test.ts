@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { bytes, second, someValue, withSimCluster } from '../../../../test/support/replica/sim-harness.ts';
 import type { NodeId } from '../../../core/config.ts';
+import { SimRedis } from '../../../sim/clients/sim-redis.ts';
+import { WakeProbes } from '../../../sim/clients/wake-probes.ts';
 import { sleepMachines } from '../../../sim/machine-sleep.ts';
 import { toTick } from '../rpc/request-age.ts';
 import { FreezeDetector, toReplyTick } from './freeze-detector.ts';
@@ -164,6 +166,32 @@ test('after a timestamp has revealed a freeze, a pong that waited through it sta
     await world.sleep(0.1 * second);
     assert.equal(node(1).timeBounds().latestMs, Infinity);
   }));
+
+test('an abandoned update replaces no newer write after a short freeze without messages [slow]', async () => {
+  for (const phaseMicros of [0, 100_000, 200_000, 300_000, 400_000]) {
+    await withSimCluster({}, async ({ world, cluster, machine }) => {
+      const [sleeper, awake] = [machine(1), machine(2)];
+      const redis = new SimRedis(world, { drawDelayMicros: () => 50 });
+      redis.startAll(cluster.nodes);
+      const probes = new WakeProbes(world, redis);
+      await world.sleep(3 * second + phaseMicros);
+      for (const { id } of cluster.nodes) cluster.network.block(id, sleeper.id);
+      // The freeze is shorter than the allowed skew, so no timestamp reveals it.
+      const [, check] = await Promise.all([
+        sleepMachines(world, [sleeper], {
+          kind: 'freeze',
+          durationMicros: 0.45 * second,
+          wallLateMicros: 3 * second,
+        }),
+        probes.abandonWrite('GETSET', { sleeper, awake }),
+      ]);
+      cluster.network.heal();
+      await world.sleep(5 * second);
+      await check(awake);
+      assert.deepEqual(probes.violations, []);
+    });
+  }
+});
 
 test("a peer's recent freeze does not hide a node's own", () =>
   withSimCluster({ nodes: 2, quorum: { n: 2, r: 2, w: 2 } }, async ({ world, nodes, node: api }) => {
