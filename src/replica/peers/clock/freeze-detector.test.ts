@@ -175,6 +175,9 @@ test('an abandoned update replaces no newer write after a short freeze without m
       redis.startAll(cluster.nodes);
       const probes = new WakeProbes(world, redis);
       await world.sleep(3 * second + phaseMicros);
+      // A node probes its quiet peers before a request, and their pongs would reveal the freeze.
+      await probes.call(sleeper, 'INCR traffic');
+      await world.sleep(2_000);
       for (const { id } of cluster.nodes) cluster.network.block(id, sleeper.id);
       // The freeze is shorter than the allowed skew, so no timestamp reveals it.
       const [, check] = await Promise.all([
