@@ -26,6 +26,8 @@ export class MutatedTree {
       cpSync(path.join(repository, name), path.join(this.root, name), { recursive: true });
     }
     symlinkSync(path.join(repository, 'node_modules'), path.join(this.root, 'node_modules'), 'junction');
+    // Some tests extract earlier releases from the history.
+    symlinkSync(path.join(repository, '.git'), path.join(this.root, '.git'), 'junction');
     // For the temporary files of tests, which are killed before they can clean up.
     mkdirSync(path.join(this.root, 'tmp'));
   }
