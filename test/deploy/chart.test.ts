@@ -118,7 +118,8 @@ test(
     const url = cluster.url('n1') + /livenessProbe:\s+httpGet: \{ path: (\S+),/.exec(plain)?.[1];
     const probe = (timeoutMs: number): Promise<Response> =>
       fetch(url, { signal: AbortSignal.timeout(timeoutMs) });
-    const info = await cluster.client('n1', { routeToReplicas: false }).command('INFO', 'server');
+    const db = cluster.client('n1', { routeToReplicas: false, timeoutMs: waitTimeoutMs });
+    const info = await db.command('INFO', 'server');
     const pid = Number(/process_id:(\d+)/.exec(JSON.stringify(info))?.[1]);
     await cluster.kill('n2', 'n3');
     assert.equal((await probe(waitTimeoutMs)).status, 200);

@@ -172,18 +172,20 @@ test("the README's commands work even after a node was killed, and so do CommonJ
     Object.defineProperty(Error, Symbol.hasInstance, { value: () => false });
     const { StoreError } = require('mini-dynamo');
     const { startCluster } = require('mini-dynamo/testing');
-    startCluster().then(test);
+    startCluster({ settings: { timing: ${JSON.stringify(patientTiming)} } }).then(test);
     async function test(cluster) {
+      const options = { timeoutMs: ${waitTimeoutMs} };
       const urls = cluster.nodes.map((node) => "'" + cluster.url(node) + "'").join(', ');
-      writeFileSync('visits.mjs', ${JSON.stringify(withoutTypes)}.replace(${String(addresses)}, '[' + urls + ']'));
+      writeFileSync('visits.mjs', ${JSON.stringify(withoutTypes)}.replace(${String(addresses)}, '[' + urls + '], ' + JSON.stringify(options)));
       const run = () => process.stdout.write(execFileSync(process.execPath, ['visits.mjs']));
       try {
         run();
         await cluster.kill('n3');
         run();
         await cluster.start('n3');
-        console.log((await cluster.client().get('visits')).value);
-        const error = await cluster.client().put('visits', 1, { ifAbsent: true }).catch((error) => error);
+        const db = cluster.client(undefined, options);
+        console.log((await db.get('visits')).value);
+        const error = await db.put('visits', 1, { ifAbsent: true }).catch((error) => error);
         console.log(error.constructor === StoreError, error.code);
       } finally {
         await cluster.close();
