@@ -155,6 +155,7 @@ function toRows(
     const id = member.peers?.id ?? inspected.name;
     const node = inspected.node ?? id;
     const { host } = inspected.address;
+    const report = traffic?.nodes.find((each) => each.id === id);
     return {
       ...member,
       id,
@@ -166,7 +167,8 @@ function toRows(
       isLocal: addr === undefined && isLoopbackName(host) && existsSync(logPathOf(join(dataDir, node))),
       healthCode: health.kind === 'failed' ? health.code : undefined,
       antiEntropy: sync && withoutInFlightWrites(sync),
-      isLimping: traffic?.nodes.find((node) => node.id === id)?.limping === true,
+      isLimping: report?.limping === true,
+      resources: report?.resources,
     };
   });
   return states.map((row) => ({ ...row, state: judgeLiveness(row, states, traffic?.findings ?? []) }));

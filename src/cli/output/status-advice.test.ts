@@ -32,6 +32,22 @@ test('a healthy cluster gets no advice', () => {
   assert.equal(adviceFor(...ids.map((id) => member(id))), '');
 });
 
+test('a disk without room is named although its node is healthy, unless it is merely small or has no known size', () => {
+  const advise = (freeBytes: number | null, sizeBytes: number | null): string =>
+    adviceFor(member('n1', { resources: { disk_free_bytes: freeBytes, disk_size_bytes: sizeBytes } }));
+  assert.match(advise(0, 128e6), /^The disk of n1 is nearly full/);
+  assert.match(advise(50e6, 1e12), /^The disk of n1 is nearly full/);
+  assert.deepEqual(
+    [advise(50e9, 1e12), advise(30e6, 32e6), advise(0, 0), advise(null, null)],
+    ['', '', '', ''],
+  );
+});
+
+test('a node that answers its peers, but no new connection, may be out of file descriptors', () => {
+  const hanging: MemberState = { ...silent, isHanging: true, failure: 'timeout' };
+  assert.match(adviceFor(member('n1'), member('n2'), hanging), /^Other nodes can reach n3.*file descriptors/);
+});
+
 test('a down member gets one piece of advice, to start or remove it, and no advice to repair', () => {
   const advice = adviceFor(member('n1', { antiEntropy: rebuilding }, 'n3'), member('n2', {}, 'n3'), silent);
   assert.match(advice, /^Start n3\. .*: mini-dynamo remove n3$/);

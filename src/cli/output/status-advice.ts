@@ -39,6 +39,10 @@ export interface MemberState {
   readonly isLocal?: boolean;
   /** The error code of `/health`; undefined for a healthy member. */
   readonly healthCode?: string | undefined;
+  readonly resources?:
+    | { readonly disk_free_bytes: number | null; readonly disk_size_bytes: number | null }
+    | null
+    | undefined;
   readonly ring?: Partial<RouteReply<'GET /debug/ring'>> | undefined;
   readonly cluster?:
     | {
@@ -63,6 +67,9 @@ export type Liveness = 'up' | 'slow' | 'silent' | 'down';
 
 /** A busy node can miss this command's deadline and a few heartbeats. One that its peers have not heard for this long is not just busy. */
 const lostAfterMs = 10_000;
+
+/** A disk is nearly full if its free space is below both limits. */
+const nearlyFull = { freeBytes: 64 * 2 ** 20, freeShare: 0.1 } as const;
 
 const slowKinds: ReadonlySet<string> = new Set(['limping-node', 'slow-node', 'paused-node']);
 
@@ -263,7 +270,7 @@ function adviseOnRunningMember(
     return `${id} is running, but is unreachable from ${unreachableFrom.join(', ')}: check the ${suspects} between them. See their logs for the cause.`;
   }
   if (isSeenByPeer && failure === 'timeout')
-    return `Other nodes can reach ${id}, but it did not answer this command in time: check ${isHanging ? 'whether it is overloaded, paused or CPU-throttled, and then its network' : 'its name and its network'}.`;
+    return `Other nodes can reach ${id}, but it did not answer this command in time: check ${isHanging ? 'whether it is overloaded, paused, CPU-throttled or out of file descriptors, and then its network' : 'its name and its network'}.`;
   if (isSeenByPeer) {
     const suspects = failure === 'other' ? 'network and the certificates' : 'network';
     return `Other nodes can reach ${id}, but this command cannot: check the ${suspects} between this machine and ${id}.`;
@@ -362,8 +369,20 @@ function locateLog(
     : `"journalctl --unit mini-dynamo" on the machine of ${node}, or the log of its container`;
 }
 
-function healthAdvice({ id, healthCode }: MemberState): readonly string[] {
-  if (healthCode === undefined) return [];
+/** A node on a full disk is healthy whenever compaction has just made a little room. */
+function diskSpaceAdvice({ node, resources }: MemberState): readonly string[] {
+  const freeBytesMin = Math.min(
+    nearlyFull.freeBytes,
+    nearlyFull.freeShare * (resources?.disk_size_bytes ?? 0),
+  );
+  return (resources?.disk_free_bytes ?? Infinity) < freeBytesMin
+    ? [`The disk of ${node} is nearly full. Add disk space, or delete keys.`]
+    : [];
+}
+
+function healthAdvice(member: MemberState): readonly string[] {
+  const { id, healthCode } = member;
+  if (healthCode === undefined) return diskSpaceAdvice(member);
   if (healthCode === 'DISK_FULL') return [`Add disk space on ${id}, or delete keys.`];
   if (healthCode === 'DISK_SLOW') return [formatSlowDiskRemedy(id)];
   if (healthCode.startsWith('DISK_'))
