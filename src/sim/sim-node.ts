@@ -285,10 +285,13 @@ export class SimNode {
     }
   }
 
-  /** The cluster's compatibility level as stored on this disk. The level is the `format` field of the cluster file. */
+  /**
+   * The cluster's compatibility level as stored on this disk: the `format` field of the cluster file, or the level of the join record, which
+   * a real node reads from `joined.json`.
+   */
   get #levelOnDisk(): number {
     const head = new TextDecoder().decode(this.disk.readNow(clusterFilePath)?.subarray(0, 32));
-    return Number(/^\{"format":(\d+),/.exec(head)?.[1] ?? firstLevel);
+    return Number(/^\{"format":(\d+),/.exec(head)?.[1] ?? this.#joinRecord?.level ?? firstLevel);
   }
 
   get #clockBoundMsOnDisk(): number {

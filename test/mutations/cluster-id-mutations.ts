@@ -63,6 +63,14 @@ export const clusterIdMutations: readonly Mutation[] = [
     tests: stories,
   },
   {
+    name: 'cluster-id-of-simulated-joins',
+    guarantee: 'the simulator gives no join record to a release that would refuse it',
+    file: 'src/sim/sim-node.ts',
+    find: ' ?? this.#joinRecord?.level',
+    replace: '',
+    tests: ['src/sim/scenarios/upgrade.test.ts'],
+  },
+  {
     name: 'cluster-id-at-start',
     guarantee: 'an answer from another cluster keeps no node from starting',
     file: 'src/server/cluster-check.ts',

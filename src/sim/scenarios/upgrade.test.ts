@@ -1,5 +1,6 @@
 /** Upgrades in which the current code acts as the earlier release. `test/simulation/previous-release.test.ts` uses the real releases. */
 
+import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import {
@@ -7,9 +8,11 @@ import {
   runMixedVersionSeeds,
   upgradePlan,
 } from '../../../test/support/releases/mixed-seeds.ts';
+import { newMember } from '../../../test/support/replica/membership-helpers.ts';
+import { kill, withSimCluster } from '../../../test/support/replica/sim-harness.ts';
 import { rebalancingPlan } from '../../../test/support/sim/rebalancing-plan.ts';
 import { coverRarePaths } from '../../../test/support/sim/rare-paths.ts';
-import { firstLevel } from '../../core/ring/cluster-level.ts';
+import { firstLevel, latestLevel } from '../../core/ring/cluster-level.ts';
 import { upgradeStartLevels, emulateRelease, supportedEarlierLevels } from '../other-release.ts';
 import { benchmarkPlan } from '../../../test/support/sim/benchmark-plan.ts';
 
@@ -30,6 +33,22 @@ test('while members move, a release of the first level gets no message that it w
     firstSeed: 9,
   });
 });
+
+test('a joining node starts an earlier release only if that release can read its join record', () =>
+  withSimCluster({ nodes: 1, earlierRelease: emulateRelease(latestLevel - 1) }, async (harness) => {
+    const { record } = harness.node(1).members;
+    const startsEarlierRelease = (number: number, level: number): boolean => {
+      const node = harness.cluster.addJoinedMember(newMember(number), { ...record, level });
+      // Each start picks a release at random, and is killed before it writes to the disk.
+      return Array.from({ length: 32 }).some(() => {
+        harness.cluster.start(node);
+        kill(node);
+        return node.runsEarlierRelease;
+      });
+    };
+    assert.equal(startsEarlierRelease(2, latestLevel), false);
+    assert.equal(startsEarlierRelease(3, latestLevel - 1), true);
+  }));
 
 for (const level of supportedEarlierLevels) {
   test(`groups and transactions keep their guarantees during an upgrade from level ${level} [slow]`, async () => {
