@@ -22,6 +22,14 @@ export const workerMutations: readonly Mutation[] = [
     tests: ['src/replica/requests/coordinator/routing.test.ts'],
   },
   {
+    name: 'workers-no-fallback-beside-a-replica',
+    guarantee: 'with exactly N machines, no hint counts toward W, so reads see every acknowledged write',
+    file: 'src/replica/requests/coordinator/routing.ts',
+    find: '[...replicaIds, ...usedNodes]',
+    replace: '[...usedNodes]',
+    tests: ['src/replica/requests/coordinator/separate-copies.test.ts'],
+  },
+  {
     name: 'workers-read-where-hints-are',
     guarantee: 'a read asks the same nodes that a write has given hints to',
     file: 'src/replica/requests/coordinator/routing.ts',
