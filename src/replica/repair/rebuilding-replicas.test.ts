@@ -2,17 +2,50 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { until } from '../../../test/support/replica/membership-helpers.ts';
+import { isMerged } from '../../../test/support/replica/older-data.ts';
 import { set, SplitReplicas } from '../../../test/support/replica/split-replicas.ts';
-import { bytes, kill, second, withSimCluster } from '../../../test/support/replica/sim-harness.ts';
+import {
+  apiOf,
+  bytes,
+  kill,
+  readText,
+  second,
+  withSimCluster,
+  type SimHarness,
+} from '../../../test/support/replica/sim-harness.ts';
 import { checkRepair } from '../../core/consensus/acceptor.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { nextHistory } from '../../core/record/history.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
+import type { SimNode } from '../../sim/sim-node.ts';
+import { ClusterFile } from '../../storage/node-files/cluster-file.ts';
 import type { Store } from '../../storage/store.ts';
 
 type VersionAt = (laterMs: number, isAgreed?: boolean) => StoredRecord;
+
+function versionsFromNow(harness: SimHarness, { key }: SplitReplicas): VersionAt {
+  const nowMs = harness.node(1).wallNow();
+  return (laterMs, isAgreed = false) => {
+    const dot = { wallMs: nowMs + laterMs, counter: 0, actor: 'n9.gone' };
+    const history = isAgreed ? nextHistory(undefined) : undefined;
+    return encodeRecord({ key, dot, value: bytes(`at ${laterMs}`), history }, crc32, murmur3);
+  };
+}
+
+function storeOf({ store }: SimNode): Store {
+  return store ?? assert.fail('the node does not serve');
+}
+
+/** Leaves the node's data intact, as an edit of the nodes file does. */
+async function restartInDoubt({ cluster }: SimHarness, node: SimNode): Promise<void> {
+  const file = await ClusterFile.open(node.disk.session());
+  await file.update((state) => ({ ...state, vouched: new Set() }));
+  kill(node);
+  cluster.start(node);
+}
 
 const obstacles: Record<string, (store: Store, versionAt: VersionAt) => Promise<unknown>> = {
   'a later promise': (store, versionAt) => store.prepare([versionAt(20)]),
@@ -33,18 +66,9 @@ for (const [obstacle, put] of Object.entries(obstacles)) {
     withSimCluster({ nodes: 5 }, async (harness) => {
       const replicas = new SplitReplicas(harness);
       const [a, b, c] = replicas.replicas;
-      const nowMs = harness.node(1).wallNow();
-      const versionAt: VersionAt = (laterMs, isAgreed = false) => {
-        const dot = { wallMs: nowMs + laterMs, counter: 0, actor: 'n9.gone' };
-        const history = isAgreed ? nextHistory(undefined) : undefined;
-        return encodeRecord(
-          { key: replicas.key, dot, value: bytes(`at ${laterMs}`), history },
-          crc32,
-          murmur3,
-        );
-      };
+      const versionAt = versionsFromNow(harness, replicas);
       for (const node of [a, b]) {
-        const store = node.store ?? assert.fail();
+        const store = storeOf(node);
         await put(store, versionAt);
         await store.recordLoss('fresh');
         kill(node);
@@ -57,5 +81,56 @@ for (const [obstacle, put] of Object.entries(obstacles)) {
       await replicas.healAndRead();
       await replicas.update(a, set('new'));
       assert.equal(await replicas.healAndRead(), 'new');
+    }));
+}
+
+test('a restarted founder whose promise refuses a version votes again while the third replica is down', () =>
+  withSimCluster({ partitions: 1 }, async (harness) => {
+    const replicas = new SplitReplicas(harness);
+    const [a, b, c] = replicas.replicas;
+    const versionAt = versionsFromNow(harness, replicas);
+    kill(c);
+    await storeOf(a).prepare([versionAt(20)]);
+    await storeOf(b).merge(versionAt(10));
+    for (const node of [a, b]) await storeOf(node).recordLoss('fresh');
+    for (const node of [a, b]) kill(node);
+    for (const node of [a, b]) harness.cluster.start(node);
+    await harness.world.sleep(4 * second);
+    assert.equal(readText(await apiOf(a).get({ key: replicas.key })), 'at 10');
+    await replicas.update(a, set('new'));
+  }));
+
+test('R5: two replicas in doubt fetch a version below their promises', () =>
+  withSimCluster({ partitions: 1, checksRules: true }, async (harness) => {
+    const replicas = new SplitReplicas(harness);
+    const [a, b, c] = replicas.replicas;
+    const versionAt = versionsFromNow(harness, replicas);
+    for (const node of [a, b]) await storeOf(node).prepare([versionAt(20)]);
+    await storeOf(c).merge(versionAt(10, true));
+    for (const node of [a, b]) await restartInDoubt(harness, node);
+    await until(harness, () => isMerged(harness));
+    kill(c);
+    assert.equal(readText(await apiOf(a).get({ key: replicas.key })), 'at 10');
+    await replicas.update(a, set('new'));
+  }));
+
+for (const [age, handedMs, expected] of [
+  ['older', 0, 'at 10'],
+  ['newer', 15, 'at 15'],
+] as const) {
+  test(`R5: promises do not block the hand-over of a former owner's ${age} version [slow]`, () =>
+    withSimCluster({ nodes: 4, partitions: 4, checksRules: true }, async (harness) => {
+      const replicas = new SplitReplicas(harness);
+      const [a, b] = replicas.replicas;
+      const versionAt = versionsFromNow(harness, replicas);
+      for (const node of replicas.replicas) {
+        await storeOf(node).merge(versionAt(10, true));
+        await storeOf(node).prepare([versionAt(20)]);
+      }
+      await storeOf(replicas.other(0)).merge(versionAt(handedMs, true));
+      for (const node of [a, b]) await restartInDoubt(harness, node);
+      await until(harness, () => isMerged(harness));
+      assert.equal(await replicas.healAndRead(), expected);
+      await replicas.update(a, set('new'));
     }));
 }
