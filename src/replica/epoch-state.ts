@@ -155,7 +155,7 @@ export class EpochState {
   readonly #regions: RegionPeers | undefined;
 
   constructor(services: NodeServices, epochConfig: EpochConfig, previous?: EpochState) {
-    const { config, placement, removed, hasRegions } = epochConfig;
+    const { config, placement, removed, isRemoved, hasRegions } = epochConfig;
     const { store, clock, nodeClock, health, checksum, crossEpoch } = services;
     const regions = (this.#regions = hasRegions ? services.regions : undefined);
     if (previous !== undefined) assertEpochChange(previous, placement);
@@ -164,7 +164,18 @@ export class EpochState {
     this.removed = removed;
     store.setClusterLevel(placement.level);
     store.setExpiryHorizon(() => expiryHorizonMs({ nodeClock, placement, config }));
-    const authority = (this.authority = this.#createAuthority(services, epochConfig, previous));
+    const authority = (this.authority = new PartitionAuthority({
+      ...services,
+      config,
+      placement,
+      previous: previous?.authority,
+      isRemoved,
+      remoteReplicas:
+        regions &&
+        ((partition) => regions.regionsIfAllActive?.map(({ replicasOf }) => replicasOf(partition))),
+      liveRemoteNodes: () => regions?.status().flatMap(({ up }) => up) ?? [],
+      fetchForeignPartitions: (member) => this.#fetchForeignPartitions(member),
+    }));
     const isAuthoritative = (partition: number): boolean => authority.isAuthoritative(partition);
     this.#rpc = new RemoteCalls({
       ...services,
@@ -242,29 +253,6 @@ export class EpochState {
     this.handoff = new HintedHandoff({ nodeContext, store, regions });
     this.#promiseSweep = new PromiseSweep({ nodeContext, store });
     this.#pageSweep = new PageSweep({ nodeContext, store, completeness: treeCompleteness, isAuthoritative });
-  }
-
-  #createAuthority(
-    services: NodeServices,
-    { config, placement, isRemoved }: EpochConfig,
-    previous: EpochState | undefined,
-  ): PartitionAuthority {
-    const { store, clock, isUp } = services;
-    const regions = this.#regions;
-    const authority = new PartitionAuthority({
-      ...services,
-      config,
-      placement,
-      previous: previous?.authority,
-      isRemoved,
-      remoteReplicas:
-        regions &&
-        ((partition) => regions.regionsIfAllActive?.map(({ replicasOf }) => replicasOf(partition))),
-      liveRemoteNodes: () => regions?.status().flatMap(({ up }) => up) ?? [],
-      fetchForeignPartitions: (member) => this.#fetchForeignPartitions(member),
-    });
-    store.setPromiseWaiver((partition) => authority.waivesPromises(partition, clock.monotonicNow(), isUp));
-    return authority;
   }
 
   /** Starts the background loops, and resolves once this node can serve its partitions. */

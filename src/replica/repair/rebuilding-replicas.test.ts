@@ -2,8 +2,6 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { until } from '../../../test/support/replica/membership-helpers.ts';
-import { isMerged } from '../../../test/support/replica/older-data.ts';
 import { set, SplitReplicas } from '../../../test/support/replica/split-replicas.ts';
 import {
   apiOf,
@@ -45,6 +43,24 @@ async function restartInDoubt({ cluster }: SimHarness, node: SimNode): Promise<v
   await file.update((state) => ({ ...state, vouched: new Set() }));
   kill(node);
   cluster.start(node);
+}
+
+/** The first value that overlapping reads return within 8 seconds, if any. */
+async function pollValue(
+  { world }: SimHarness,
+  node: SimNode,
+  { key }: SplitReplicas,
+): Promise<string | undefined> {
+  const values: (string | undefined)[] = [];
+  const read = async (): Promise<void> => {
+    const outcome = await apiOf(node).get({ key });
+    if (outcome.kind === 'found') values.push(readText(outcome));
+  };
+  for (let attempt = 0; attempt < 400 && values.length === 0; attempt++) {
+    void read();
+    await world.sleep(second / 50);
+  }
+  return values[0];
 }
 
 const obstacles: Record<string, (store: Store, versionAt: VersionAt) => Promise<unknown>> = {
@@ -100,37 +116,48 @@ test('a restarted founder whose promise refuses a version votes again while the 
     await replicas.update(a, set('new'));
   }));
 
-test('R5: two replicas in doubt fetch a version below their promises', () =>
-  withSimCluster({ partitions: 1, checksRules: true }, async (harness) => {
+test('a rebuild that may skip a replica lets no read return a version that an unfinished round undoes', () =>
+  withSimCluster(
+    { partitions: 1, quorum: { n: 3, r: 2, w: 3 }, timing: { requestTimeoutMs: 500 } },
+    async (harness) => {
+      const { cluster, world } = harness;
+      const replicas = new SplitReplicas(harness);
+      const [a, b, c] = replicas.replicas;
+      const versionAt = versionsFromNow(harness, replicas);
+      cluster.network.partition([b.id], [c.id]);
+      for (const node of [a, b]) await storeOf(node).prepare([versionAt(20)]);
+      await storeOf(c).merge(versionAt(10));
+      await restartInDoubt(harness, a);
+      await world.sleep(0.8 * second);
+      cluster.network.partition([b.id], [a.id]);
+      await storeOf(b).merge(versionAt(20, true));
+      await world.sleep(0.4 * second);
+      // A repair arrives before `a` notices that `b` is gone.
+      await Promise.allSettled([storeOf(a).merge(versionAt(10))]);
+      const firstRead = await pollValue(harness, c, replicas);
+      kill(a);
+      const lastRead = await replicas.healAndRead();
+      assert.equal(lastRead, firstRead ?? 'at 20');
+    },
+  ));
+
+test('a rebuild does not miss the result of a round that waits for the disk of a peer', () =>
+  withSimCluster({ partitions: 1, timing: { requestTimeoutMs: 500 } }, async (harness) => {
     const replicas = new SplitReplicas(harness);
     const [a, b, c] = replicas.replicas;
+    harness.cluster.network.partition([b.id], [c.id]);
+    await harness.world.sleep(4 * second);
     const versionAt = versionsFromNow(harness, replicas);
     for (const node of [a, b]) await storeOf(node).prepare([versionAt(20)]);
-    await storeOf(c).merge(versionAt(10, true));
-    for (const node of [a, b]) await restartInDoubt(harness, node);
-    await until(harness, () => isMerged(harness));
-    kill(c);
-    assert.equal(readText(await apiOf(a).get({ key: replicas.key })), 'at 10');
-    await replicas.update(a, set('new'));
+    await storeOf(c).merge(versionAt(10));
+    await restartInDoubt(harness, a);
+    await harness.world.sleep(0.4 * second);
+    b.diskHang.begin('fsyncs');
+    const accept = storeOf(b).merge(versionAt(20, true));
+    const firstRead = await pollValue(harness, c, replicas);
+    kill(a);
+    b.diskHang.end();
+    await accept;
+    await replicas.split();
+    assert.equal(await pollValue(harness, c, replicas), firstRead ?? 'at 20');
   }));
-
-for (const [age, handedMs, expected] of [
-  ['older', 0, 'at 10'],
-  ['newer', 15, 'at 15'],
-] as const) {
-  test(`R5: promises do not block the hand-over of a former owner's ${age} version [slow]`, () =>
-    withSimCluster({ nodes: 4, partitions: 4, checksRules: true }, async (harness) => {
-      const replicas = new SplitReplicas(harness);
-      const [a, b] = replicas.replicas;
-      const versionAt = versionsFromNow(harness, replicas);
-      for (const node of replicas.replicas) {
-        await storeOf(node).merge(versionAt(10, true));
-        await storeOf(node).prepare([versionAt(20)]);
-      }
-      await storeOf(replicas.other(0)).merge(versionAt(handedMs, true));
-      for (const node of [a, b]) await restartInDoubt(harness, node);
-      await until(harness, () => isMerged(harness));
-      assert.equal(await replicas.healAndRead(), expected);
-      await replicas.update(a, set('new'));
-    }));
-}

@@ -26,7 +26,7 @@ import { partitionOf, type Token } from '../../core/ring/token.ts';
 import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
-import { countsTowardQuorum, type MergePath } from '../store.ts';
+import type { MergePath } from '../store.ts';
 import { InMemoryPromises } from './in-memory-promises.ts';
 
 export interface AcceptorRulesOptions extends KeyModeSettings {
@@ -42,8 +42,6 @@ export interface AcceptorRulesOptions extends KeyModeSettings {
 export class AcceptorRules {
   /** In-memory promises, for fast-path updates that this node coordinates. */
   readonly inMemoryPromises = new InMemoryPromises();
-  /** See `Store.setPromiseWaiver`. */
-  waivesPromises: (partition: number) => boolean = () => false;
   readonly #options: AcceptorRulesOptions;
 
   constructor(options: AcceptorRulesOptions) {
@@ -81,15 +79,7 @@ export class AcceptorRules {
 
   /** Throws `NackError` if the acceptor rules forbid storing this version. */
   checkMerge(record: StoredRecord, path: MergePath): void {
-    const state = this.#acceptorState(record);
-    const isWaived =
-      state.promised !== undefined &&
-      !countsTowardQuorum(path) &&
-      this.waivesPromises(partitionOf(record.token, this.#options.floors.partitions));
-    this.#throwIfNack(
-      record,
-      checkMergeRule(isWaived ? { ...state, promised: undefined } : state, record, path),
-    );
+    this.#throwIfNack(record, checkMergeRule(this.#acceptorState(record), record, path));
   }
 
   /** See `Store.isNewest`. */

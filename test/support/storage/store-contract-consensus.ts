@@ -171,16 +171,6 @@ export function testConsensusContract(withStore: WithStore): void {
     },
   );
 
-  withStore('a waived promise admits a repair, but stays in force for quorums', async (store) => {
-    await store.prepare([createRecord({ key: 'a', wallMs: 9 })]);
-    store.setPromiseWaiver(() => true);
-    const run = encodeRun([createRecord({ key: 'a', wallMs: 5 })]);
-    assert.equal(codeOf((await store.mergeRun(run, 'read'))[0]), 'CLAIMED');
-    assert.equal(codeOf((await store.mergeRun(run, 'write'))[0]), 'AGREED');
-    assert.deepEqual(await store.mergeRun(run, 'handoff'), [{ changed: true }]);
-    assert.equal((await store.storedPromises(10)).length, 1);
-  });
-
   withStore('a fast-path update replaces no version that it did not build on', async (store) => {
     const held = createRecord({ key: 'a', wallMs: 5, isConsensus: true });
     await store.merge(held);
