@@ -255,8 +255,8 @@ export const redisMutations: readonly Mutation[] = [
     name: 'redis-requests-bound',
     guarantee: 'the total size of the requests of all Redis connections is bounded',
     file: 'src/frontends/redis/connection/redis-connection.ts',
-    find: 'if (\n      hasGrown &&\n      requestBytes > exemptBytesMax &&\n      stats.requestBytes > limits.requestBytesTotalMax\n    ) {',
-    replace: 'if (requestBytes < 0) {',
+    find: 'isChecked && stats.requestBytes > limits.requestBytesTotalMax',
+    replace: 'false',
     tests: [connections],
   },
   {

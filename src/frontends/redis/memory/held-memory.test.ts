@@ -2,7 +2,11 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 
 import { startCommandHarness } from '../../../../test/support/frontends/command-harness.ts';
-import { collectPushes, type SimulatedRedisClient } from '../../../../test/support/redis/simulated-redis.ts';
+import {
+  collectPushes,
+  lost,
+  type SimulatedRedisClient,
+} from '../../../../test/support/redis/simulated-redis.ts';
 import { withWorkers } from '../../../../test/support/redis/simulated-workers.ts';
 import { BTree } from '../../../core/btree/btree.ts';
 import { KeyState } from '../../../replica/consensus/key-state.ts';
@@ -15,7 +19,7 @@ const refusal = /VALUE_TOO_LARGE one command, script or transaction may hold at 
 /** Lowers the limit to 1 MiB, and checks that the test returns all that it reserves. */
 function lowerLimit(context: TestContext): void {
   const before = { ...heldBudget };
-  Object.assign(heldBudget, { operationBytesMax: mebibyte, reservedBytes: 0 });
+  Object.assign(heldBudget, { operationBytesMax: mebibyte, reservedBytes: 0, queuedBytes: 0 });
   context.after(() => {
     const { reservedBytes } = heldBudget;
     Object.assign(heldBudget, before);
@@ -163,6 +167,8 @@ test('the commands of a transaction count, together with its values [slow]', (co
     assert.equal(await client.call('EXISTS {g} {g}text'), 0);
   }));
 
+const manyKeyWrites = Array.from({ length: 700 }, (_, at) => `HSET {g}${at} f v`);
+
 test('a transaction of many keys may hold more, unless it has a script [slow]', (context) =>
   withClients(async (client) => {
     lowerLimit(context);
@@ -170,9 +176,46 @@ test('a transaction of many keys may hold more, unless it has a script [slow]', 
       (await Promise.all(['MULTI', ...commands, 'EXEC'].map((command) => callAsText(client, command)))).at(
         -1,
       ) ?? '';
-    const writes = Array.from({ length: 700 }, (_, at) => `HSET {g}${at} f v`);
-    assert.match(await execute([...writes, loop(0, '')]), refusal);
-    assert.equal(await execute(writes), JSON.stringify(writes.map(() => 1)));
+    assert.match(await execute([...manyKeyWrites, loop(0, '')]), refusal);
+    assert.equal(await execute(manyKeyWrites), JSON.stringify(manyKeyWrites.map(() => 1)));
+  }));
+
+const longQueue = ['MULTI', ...Array<string>(20).fill(`SADD set${' m'.repeat(300)}`)];
+
+async function pipeline(client: SimulatedRedisClient, commands: readonly string[]): Promise<string> {
+  return JSON.stringify(await Promise.all(commands.map((command) => client.call(command))));
+}
+
+for (const end of ['EXEC', 'DISCARD', 'RESET', 'QUIT']) {
+  test(`a transaction of many keys does not take the memory of another client's queued commands until its ${end} [slow]`, (context) =>
+    withClients(async (client, other) => {
+      lowerLimit(context);
+      const transaction = ['MULTI', ...manyKeyWrites, 'EXEC'];
+      await pipeline(other, longQueue);
+      assert.match(await pipeline(client, transaction), /BUSY .*nothing was changed/);
+      assert.equal(await client.call(loop(15, "call('PUBLISH', 'news', v)")), 'done');
+      await other.call(end);
+      assert.equal(await client.call('EXISTS {g}0'), 0);
+      await pipeline(client, transaction);
+      assert.equal(await client.call('EXISTS {g}0'), 1);
+      assert.equal(heldBudget.queuedBytes, 0);
+    }));
+}
+
+test('a long queue of commands is refused only while a transaction of many keys holds its memory', (context) =>
+  withClients(async (client, other) => {
+    lowerLimit(context);
+    const running = new HeldMemory();
+    running.transactionKeyCount = 1_000;
+    running.charge(mebibyte);
+    await pipeline(client, longQueue);
+    assert.equal(await client.call('DISCARD'), 'OK');
+    running.charge(0.75 * mebibyte);
+    await pipeline(other, longQueue);
+    assert.equal(await other.call('EXEC'), lost);
+    assert.equal(await client.call('EXISTS set'), 0);
+    assert.equal(await pipeline(client, ['MULTI', 'INCR n', 'EXEC']), '["OK","QUEUED",[1]]');
+    running.close();
   }));
 
 test('requests that fit singly all commit, even if their batch or merge does not fit [slow]', (context) =>

@@ -34,7 +34,7 @@ const stepBytes = mebibyte / 4;
 const totalFactor = 1.125;
 /**
  * Each key of a transaction raises its limit by this much, up to `transactionFactorMax` times the usual one. The usual limit leaves
- * room for queued commands, which a transaction counts itself. Their own budget admits only one very long transaction at a time.
+ * room for queued commands. A long transaction takes that room, so this factor also bounds all operations and `QueuedMemory` together.
  */
 const keyAllowanceBytes = 1_024;
 const transactionFactorMax = 1.75;
@@ -45,7 +45,11 @@ export function computeHeldBytesMax(heapBytes: number): number {
 }
 
 /** The budget of this process, which all of its operations share. */
-export const heldBudget = { operationBytesMax: computeHeldBytesMax(heapLimitBytes()), reservedBytes: 0 };
+export const heldBudget = {
+  operationBytesMax: computeHeldBytesMax(heapLimitBytes()),
+  reservedBytes: 0,
+  queuedBytes: 0,
+};
 
 /** Aborts a whole run. It must not become the reply of one command, or the run's other commands would commit. */
 export class MemoryLimitError extends StoreError {}
@@ -88,7 +92,10 @@ export class HeldMemory {
     if (this.#bytes > bytesMax) throw tooLargeError(Math.floor(bytesMax / mebibyte) * mebibyte);
     if (this.#isClosed) return;
     const addedBytes = this.#bytes - this.#reservedBytes;
-    if (reservedBytes + addedBytes > Math.max(bytesMax, totalFactor * operationBytesMax))
+    if (
+      reservedBytes + addedBytes > Math.max(bytesMax, totalFactor * operationBytesMax) ||
+      !fitsBesideQueues(addedBytes)
+    )
       throw new MemoryLimitError(
         'OVERLOADED',
         'other large requests hold the memory of this node: try again later',
@@ -109,6 +116,36 @@ export class HeldMemory {
     this.#isClosed = true;
     if (this.#reservedBytes > 0) this.reset();
   }
+}
+
+/** The heap that the commands of one connection take between `MULTI` and `EXEC`. Its owner must `close` it. */
+export class QueuedMemory {
+  #bytes = 0;
+  #isClosed = false;
+
+  /** Returns false if the commands have grown into memory that operations hold. As for those, the first step is free. */
+  resize(argumentCount: number): boolean {
+    if (this.#isClosed) return true;
+    const addedBytes = Math.max(0, argumentCount * overheadBytes.argument - stepBytes) - this.#bytes;
+    this.#bytes += addedBytes;
+    heldBudget.queuedBytes += addedBytes;
+    return addedBytes <= 0 || fitsBesideQueues(0);
+  }
+
+  close(): void {
+    this.resize(0);
+    this.#isClosed = true;
+  }
+}
+
+/** Within their usual total, operations leave room for all the commands that the budget for pending requests admits. */
+function fitsBesideQueues(addedBytes: number): boolean {
+  const { operationBytesMax, reservedBytes, queuedBytes } = heldBudget;
+  const bytesMax = Math.max(
+    totalFactor * operationBytesMax,
+    transactionFactorMax * operationBytesMax - queuedBytes,
+  );
+  return reservedBytes + addedBytes <= bytesMax;
 }
 
 function tooLargeError(bytesMax: number): MemoryLimitError {
