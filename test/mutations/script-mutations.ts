@@ -132,6 +132,14 @@ export const scriptMutations: readonly Mutation[] = [
     tests: ['src/frontends/redis/memory/held-memory.test.ts'],
   },
   {
+    name: 'long-queue-waits',
+    guarantee: 'a long transaction is queued only after the earlier requests of its connection',
+    file: 'src/frontends/redis/connection/redis-connection.ts',
+    find: '>= freeQueuedArgumentsMax',
+    replace: '< 0',
+    tests: ['src/frontends/redis/memory/held-memory.test.ts'],
+  },
+  {
     name: 'queued-memory-is-released',
     guarantee: 'the queued commands of a closed connection stop counting',
     file: 'src/frontends/redis/connection/redis-connection.ts',

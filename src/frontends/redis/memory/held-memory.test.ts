@@ -11,6 +11,7 @@ import { withWorkers } from '../../../../test/support/redis/simulated-workers.ts
 import { BTree } from '../../../core/btree/btree.ts';
 import { KeyState } from '../../../replica/consensus/key-state.ts';
 import { MemberSet } from '../../values/collections/member-set.ts';
+import { Transaction } from '../transactions/transaction.ts';
 import { computeHeldBytesMax, heldBudget, HeldMemory } from './held-memory.ts';
 
 const mebibyte = 2 ** 20;
@@ -201,6 +202,28 @@ for (const end of ['EXEC', 'DISCARD', 'RESET', 'QUIT']) {
       assert.equal(heldBudget.queuedBytes, 0);
     }));
 }
+
+test('a transaction of many keys is not refused for the commands that its own client pipelines after it [slow]', (context) =>
+  withClients(async (client) => {
+    lowerLimit(context);
+    const next = [...longQueue, ...Array<string>(200).fill('INCR set:count'), 'EXEC'];
+    assert.doesNotMatch(await pipeline(client, ['MULTI', ...manyKeyWrites, 'EXEC', ...next]), /BUSY/);
+    assert.equal(await client.call('EXISTS {g}0 set'), 2);
+  }));
+
+test('a long transaction is not queued while an earlier request runs, since its waiting EXEC would not count [slow]', (context) =>
+  withClients(async (client) => {
+    lowerLimit(context);
+    const add = context.mock.method(Transaction.prototype, 'add');
+    let queuedCount = Infinity;
+    const earlier = context.mock.method(HeldMemory.prototype, 'charge', () => {
+      queuedCount = add.mock.callCount();
+      earlier.mock.restore();
+    });
+    await pipeline(client, ['INCR n', ...longQueue, 'EXEC']);
+    assert.equal(queuedCount, 7, 'the commands that fit in 256 KiB');
+    assert.equal(await client.call('EXISTS n set'), 2);
+  }));
 
 test('a long queue of commands is refused only while a transaction of many keys holds its memory', (context) =>
   withClients(async (client, other) => {

@@ -118,6 +118,9 @@ export class HeldMemory {
   }
 }
 
+/** `QueuedMemory` counts nothing up to this many arguments. */
+export const freeQueuedArgumentsMax = Math.floor(stepBytes / overheadBytes.argument);
+
 /** The heap that the commands of one connection take between `MULTI` and `EXEC`. Its owner must `close` it. */
 export class QueuedMemory {
   #bytes = 0;
