@@ -12,7 +12,7 @@ import { BTree } from '../../../core/btree/btree.ts';
 import { KeyState } from '../../../replica/consensus/key-state.ts';
 import { MemberSet } from '../../values/collections/member-set.ts';
 import { Transaction } from '../transactions/transaction.ts';
-import { computeHeldBytesMax, heldBudget, HeldMemory } from './held-memory.ts';
+import { computeHeldBytesMax, heldBudget, HeldMemory, QueuedMemory } from './held-memory.ts';
 
 const mebibyte = 2 ** 20;
 const refusal = /VALUE_TOO_LARGE one command, script or transaction may hold at most 1 MiB/;
@@ -224,6 +224,14 @@ test('a long transaction is not queued while an earlier request runs, since its 
     assert.equal(queuedCount, 7, 'the commands that fit in 256 KiB');
     assert.equal(await client.call('EXISTS n set'), 2);
   }));
+
+test('short queues of commands count together', (context) => {
+  lowerLimit(context);
+  for (let count = 0; count < 50; count++) assert.ok(new QueuedMemory().resize(100));
+  const running = new HeldMemory();
+  running.transactionKeyCount = 1_000;
+  assert.throws(() => running.charge(1.5 * mebibyte), { code: 'OVERLOADED' });
+});
 
 test('a long queue of commands is refused only while a transaction of many keys holds its memory', (context) =>
   withClients(async (client, other) => {

@@ -118,7 +118,7 @@ export class HeldMemory {
   }
 }
 
-/** `QueuedMemory` counts nothing up to this many arguments. */
+/** A queue of up to this many arguments is never refused. */
 export const freeQueuedArgumentsMax = Math.floor(stepBytes / overheadBytes.argument);
 
 /** The heap that the commands of one connection take between `MULTI` and `EXEC`. Its owner must `close` it. */
@@ -126,13 +126,13 @@ export class QueuedMemory {
   #bytes = 0;
   #isClosed = false;
 
-  /** Returns false if the commands have grown into memory that operations hold. As for those, the first step is free. */
+  /** Returns false if the commands have grown into memory that operations hold. A short queue counts, but always fits. */
   resize(argumentCount: number): boolean {
     if (this.#isClosed) return true;
-    const addedBytes = Math.max(0, argumentCount * overheadBytes.argument - stepBytes) - this.#bytes;
+    const addedBytes = argumentCount * overheadBytes.argument - this.#bytes;
     this.#bytes += addedBytes;
     heldBudget.queuedBytes += addedBytes;
-    return addedBytes <= 0 || fitsBesideQueues(0);
+    return addedBytes <= 0 || argumentCount <= freeQueuedArgumentsMax || fitsBesideQueues(0);
   }
 
   close(): void {
