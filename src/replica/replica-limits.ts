@@ -241,6 +241,10 @@ export const replicaLimits = {
   hedgeBurst: 20,
   /** The maximum number of read repairs in flight. Further repairs are skipped, and left to a later read or to anti-entropy. */
   readRepairsInFlightMax: 1_024,
+  /** The same limit in bytes. It leaves most of the next one to the write-backs that reads wait for. */
+  readRepairBytesInFlightMax: 8 * mebibyte,
+  /** The maximum bytes of read repairs and write-backs that wait for a replica's disk. Four records of any size fit. */
+  pendingReadRepairBytesMax: 64 * mebibyte,
   /** The minimum interval between two log lines for the same event. Suppressed lines are counted. */
   logRepeatMs: 1_000,
   /** The maximum interval between two log lines for an event that keeps recurring. */

@@ -195,4 +195,28 @@ export const overloadMutations: readonly Mutation[] = [
     replace: '',
     tests: ['src/frontends/redis/connection/connection-memory.test.ts'],
   },
+  {
+    name: 'stale-read-is-metered',
+    guarantee: 'a reconciled read reserves memory before it fetches a large value',
+    file: 'src/replica/requests/coordinator/coordinate-read.ts',
+    find: 'readLarge = isMetered ?',
+    replace: 'readLarge = false ?',
+    tests: ['src/replica/requests/coordinator/large-reads.test.ts'],
+  },
+  {
+    name: 'stale-read-repairs-bound',
+    guarantee: 'the copies that reads send to a slow replica are bounded',
+    file: 'src/replica/replica.ts',
+    find: '!this.#hasRoomForRepair(run)',
+    replace: 'false',
+    tests: ['src/replica/requests/coordinator/large-reads.test.ts'],
+  },
+  {
+    name: 'stale-read-repairs-released',
+    guarantee: 'a replica takes read repairs again once its disk has caught up',
+    file: 'src/replica/replica.ts',
+    find: 'this.#readRepairBytes -= repairBytes;',
+    replace: '',
+    tests: ['src/replica/requests/coordinator/large-reads.test.ts'],
+  },
 ];

@@ -80,4 +80,14 @@ test('read repairs in flight are bounded, go only to replicas, and free their sl
   readRepair.repair(record, [n2]);
   assert.equal(asked.length, replicaLimits.readRepairsInFlightMax + 1);
   assert.deepEqual(counted, ['read-repairs.skipped', 'read-repairs.failed']);
+
+  asked.length = results.length = 0;
+  const value = new Uint8Array(replicaLimits.readRepairBytesInFlightMax / 2);
+  const large = encodeRecord({ key, dot, value }, crc32, murmur3);
+  const largeRepair = new ReadRepair(nodeContext as unknown as NodeContext);
+  for (let repair = 0; repair < 3; repair++) largeRepair.repair(large, [n2]);
+  assert.equal(asked.length, 2);
+  results[0]?.(n2, { kind: 'timeout' });
+  largeRepair.repair(large, [n2]);
+  assert.equal(asked.length, 3);
 });

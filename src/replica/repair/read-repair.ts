@@ -1,6 +1,6 @@
 /**
  * Read repair (§5 of the Dynamo paper): sends the newest version, even if it is a tombstone, to the replicas that returned an older version
- * for a read. It runs after the reply to the client. The number of repairs in flight is limited. Repairs beyond that limit are skipped,
+ * for a read. It runs after the reply to the client. The number and size of repairs in flight are limited. Further repairs are skipped,
  * since the next read, a hint or anti-entropy will fix the same difference.
  */
 
@@ -13,6 +13,7 @@ import { sendRecords, type NodeContext } from '../node-context.ts';
 export class ReadRepair {
   readonly #nodeContext: NodeContext;
   #inFlightCount = 0;
+  #inFlightBytes = 0;
 
   constructor(nodeContext: NodeContext) {
     this.#nodeContext = nodeContext;
@@ -23,11 +24,16 @@ export class ReadRepair {
     const { observer, config, replica, checksum } = this.#nodeContext;
     const replicaIds = staleReplicas.filter((node) => replica.owns(record.token, node));
     if (replicaIds.length === 0) return;
-    if (this.#inFlightCount + replicaIds.length > replicaLimits.readRepairsInFlightMax) {
+    if (
+      this.#inFlightCount + replicaIds.length > replicaLimits.readRepairsInFlightMax ||
+      this.#inFlightBytes >= replicaLimits.readRepairBytesInFlightMax
+    ) {
       observer.count('read-repairs.skipped', replicaIds.length);
       return;
     }
+    const { length: bytes } = record;
     this.#inFlightCount += replicaIds.length;
+    this.#inFlightBytes += replicaIds.length * bytes;
     sendRecords(this.#nodeContext, {
       run: buildRun([record], checksum),
       nodeIds: replicaIds,
@@ -37,6 +43,7 @@ export class ReadRepair {
       timeoutMs: config.timing.requestTimeoutMs,
       onResult: (_, result) => {
         this.#inFlightCount--;
+        this.#inFlightBytes -= bytes;
         const isStored = result.kind === 'stored' && result.refusals.length === 0;
         observer.count(isStored ? 'read-repairs.done' : 'read-repairs.failed');
       },

@@ -16,6 +16,7 @@ import type { NodeId } from '../../../core/config.ts';
 import { Fingerprints } from '../../../core/record/fingerprint.ts';
 import { compareTimes } from '../../../core/clock/hybrid-logical-clock.ts';
 import { limits } from '../../../core/limits.ts';
+import { featureLevels } from '../../../core/ring/cluster-level.ts';
 import { voteWeight, jointVote, type ReplicaSet } from '../../../core/ring/quorum.ts';
 import { readsAsDeleted, type StoredRecord, type Version } from '../../../core/record/record.ts';
 import type { ReplicaRecords } from '../../../protocol/messages.ts';
@@ -133,16 +134,16 @@ class CoordinatedReads {
 
   /** Takes the reads of omitted records out of the batch, and starts them again in batches that each fit in one reply. */
   #onOmitted(sizes: ReadonlyMap<number, number>): void {
-    const { reads, r, onOutcome } = this.#batch;
+    const { reads, onOutcome } = this.#batch;
     const refetches: { readonly reads: ReadRequest[]; bytes: number }[] = [];
     for (const [index, bytes] of sizes) {
       const read = reads[index];
       if (read === undefined || this.#isAnswered || this.#isDetached(index)) continue;
       this.#detach(index);
-      const refusal = bytes > largeRecordBytes ? read.memory?.admit(read.token, bytes) : undefined;
+      const refusal = this.#admit(read, bytes);
       const last = refetches.at(-1);
       if (refusal !== undefined) {
-        onOutcome(read, { kind: 'unavailable', ...refusal, answered: 0, required: r });
+        onOutcome(read, refusal);
       } else if (last === undefined || last.bytes + bytes > replicaLimits.batchedCallBytesMax) {
         refetches.push({ reads: [read], bytes });
       } else {
@@ -150,11 +151,26 @@ class CoordinatedReads {
         last.bytes += bytes;
       }
     }
-    for (const refetch of refetches) this.#refetch(refetch.reads, refetch.bytes);
+    for (const refetch of refetches) this.#refetch(refetch.reads, refetch.bytes, onOutcome);
+  }
+
+  /** Reserves the client's memory for a large record. Returns the outcome of a read that gets none. */
+  #admit(read: ReadRequest, bytes: number): ReadOutcome | undefined {
+    const refusal = bytes > largeRecordBytes ? read.memory?.admit(read.token, bytes) : undefined;
+    return refusal && { kind: 'unavailable', ...refusal, answered: 0, required: this.#batch.r };
+  }
+
+  /** Starts a read again whose size has only become known while it was reconciled. */
+  #readLarge(read: ReadRequest, bytes: number): Promise<ReadOutcome> {
+    return new Promise((resolve) => {
+      const refusal = this.#admit(read, bytes);
+      if (refusal === undefined) this.#refetch([read], bytes, (_, outcome) => resolve(outcome));
+      else resolve(refusal);
+    });
   }
 
   /** Reads records of `bytes` in total, once the limit on bytes in flight allows it. */
-  #refetch(reads: readonly ReadRequest[], bytes: number): void {
+  #refetch(reads: readonly ReadRequest[], bytes: number, deliver: ReadBatch['onOutcome']): void {
     const { largeFetchLimiter, r } = this.#batch;
     // A client's own timeout includes the wait.
     const hasOwnTimeout = reads.some(({ options }) => options?.timeoutMs !== undefined);
@@ -164,7 +180,7 @@ class CoordinatedReads {
       const nowMs = this.#nodeContext.clock.monotonicNow();
       const timeoutMs = Math.min(this.#batch.timeoutMs, deadlineMs - nowMs);
       const onOutcome: ReadBatch['onOutcome'] = (read, outcome) => {
-        this.#batch.onOutcome(read, outcome);
+        deliver(read, outcome);
         if (--pendingCount === 0) largeFetchLimiter.release(bytes);
       };
       const batch = { ...this.#batch, reads, isRefetch: true, timeoutMs, onOutcome } as const;
@@ -296,7 +312,12 @@ class CoordinatedReads {
     if (read === undefined || this.#isDetached(index)) return;
     this.#detach(index);
     this.#nodeContext.observer.count('gets.reconciled');
-    const request = { ...this.#batch, key: read, deadlineMs: this.#deadlineMs };
+    const isMetered =
+      read.memory !== undefined &&
+      this.#batch.isRefetch !== true &&
+      this.#nodeContext.placement.level >= featureLevels.boundedReads;
+    const readLarge = isMetered ? (bytes: number) => this.#readLarge(read, bytes) : undefined;
+    const request = { ...this.#batch, key: read, deadlineMs: this.#deadlineMs, readLarge };
     void reconcileRead(this.#nodeContext, this.#readRepair, request).then((outcome) =>
       this.#deliver(read, outcome),
     );

@@ -2,7 +2,18 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { apiOf, bytes, keyOf, withSimCluster } from '../../../../test/support/replica/sim-harness.ts';
+import {
+  apiOf,
+  bytes,
+  keyOf,
+  kill,
+  second,
+  withSimCluster,
+  type SimHarness,
+} from '../../../../test/support/replica/sim-harness.ts';
+import { crc32 } from '../../../core/bytes/crc32.ts';
+import { encodeRecord } from '../../../core/record/record.ts';
+import { replicaLimits } from '../../replica-limits.ts';
 import type { NodeApi } from '../../node-api.ts';
 import { ReplicaReads } from '../../replica-reads.ts';
 import { createRead, type ReadRequest } from '../api/client-request.ts';
@@ -146,4 +157,54 @@ test('a large value is fetched only if one of its readers still has its memory',
     };
     assert.deepEqual(await read([true, true]), ['unavailable', 'unavailable']);
     assert.equal((await read([true, false]))[1], 'found');
+  }));
+
+const withoutRepair = { hintedHandoff: false, antiEntropy: false, valueBytesMax: 900_000 } as const;
+
+/** Writes a value that n1 misses. */
+async function writeWithoutN1(harness: SimHarness, key: Uint8Array, size: number): Promise<void> {
+  const { cluster, world, node, machine } = harness;
+  kill(machine(1));
+  assert.equal((await node(2).put({ key, value: new Uint8Array(size) })).kind, 'stored');
+  await world.sleep(3 * second);
+  assert.ok(await cluster.startAll(10 * second));
+  await world.sleep(3 * second);
+}
+
+test('a coordinator that lacks a large value fetches it only if its client admits the size', () =>
+  withSimCluster(withoutRepair, async (harness) => {
+    const key = keyOf(0);
+    await writeWithoutN1(harness, key, 100_000);
+    const refused = await harness.node(1).get({ key, memory: { admit: () => refusal } });
+    assert.equal(refused.kind === 'unavailable' && refused.message, refusal.message);
+    assert.equal(await harness.node(1).local.get(key), undefined);
+    assert.equal(lengthOf(await harness.node(1).get({ key, memory: { admit: () => undefined } })), 100_000);
+  }));
+
+test('reads succeed beside a stale replica whose disk hangs, and their repairs do not pile up there [slow]', (context) =>
+  withSimCluster(withoutRepair, async (harness) => {
+    const [key, size, stale] = [keyOf(0), withoutRepair.valueBytesMax, harness.machine(1)];
+    await writeWithoutN1(harness, key, size);
+    const { mock } = context.mock.method(stale.store ?? assert.fail(), 'mergeRun');
+    stale.diskHang.begin('fsyncs');
+    const reads = Array.from({ length: 100 }, () =>
+      harness.node(1).get({ key, memory: { admit: () => undefined } }),
+    );
+    for (const outcome of await Promise.all(reads)) assert.equal(lengthOf(outcome), size);
+    assert.equal(mock.callCount(), Math.floor(replicaLimits.pendingReadRepairBytesMax / size));
+
+    stale.diskHang.end();
+    await harness.world.sleep(3 * second);
+    const record = encodeRecord(
+      {
+        key,
+        dot: { wallMs: harness.node(2).wallNow(), counter: 0, actor: 'n9.gone' },
+        value: new Uint8Array(size - 1),
+      },
+      crc32,
+      murmur3,
+    );
+    await harness.machine(2).store?.merge(record);
+    kill(harness.machine(3));
+    assert.equal(lengthOf(await harness.node(1).get({ key })), size - 1, 'a read that needs the repair');
   }));

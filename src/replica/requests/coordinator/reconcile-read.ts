@@ -8,6 +8,7 @@
 
 import type { NodeId } from '../../../core/config.ts';
 import { equalRanges } from '../../../core/bytes/bytes.ts';
+import { assert } from '../../../core/errors.ts';
 import { formatTimeout } from '../../../core/text/format-duration.ts';
 import { Fingerprints } from '../../../core/record/fingerprint.ts';
 import type { TokenKey } from '../../../core/record/key-bytes.ts';
@@ -40,9 +41,11 @@ interface ReconcileRequest {
   /** The timeout of the read, and its deadline in monotonic time. */
   readonly timeoutMs: number;
   readonly deadlineMs: number;
+  /** If set, nodes send only the size of a large record. This function then takes over the read. */
+  readonly readLarge?: ((bytes: number) => Promise<ReadOutcome>) | undefined;
 }
 
-type AttemptOutcome = ReadOutcome | 'run paxos' | 'retry';
+type AttemptOutcome = ReadOutcome | 'run paxos' | 'retry' | 'read large';
 
 export async function reconcileRead(
   nodeContext: NodeContext,
@@ -51,7 +54,12 @@ export async function reconcileRead(
 ): Promise<ReadOutcome> {
   const { clock, config, consensus, nodeClock } = nodeContext;
   for (;;) {
-    const outcome = await new ReconciledRead(nodeContext, readRepair, request).run();
+    const attempt = new ReconciledRead(nodeContext, readRepair, request);
+    const outcome = await attempt.run();
+    if (outcome === 'read large') {
+      assert(request.readLarge !== undefined, 'only a read with `readLarge` allows omissions');
+      return await request.readLarge(attempt.omittedBytes);
+    }
     if (outcome === 'retry') {
       // In a cache, the key has been evicted on some replicas but not yet on the others. Wait for them to catch up.
       await sleep(clock, purgedRetryMs);
@@ -75,6 +83,8 @@ export async function reconcileRead(
 }
 
 class ReconciledRead {
+  /** The size of the largest record that a node has omitted. */
+  omittedBytes = 0;
   readonly #nodeContext: NodeContext;
   readonly #readRepair: ReadRepair;
   readonly #request: ReconcileRequest;
@@ -101,6 +111,7 @@ class ReconciledRead {
     this.#fanOut = new ReadFanOut(nodeContext, {
       keys: [request.key],
       nodes: [...nodes, ...pendingReplicas],
+      allowsOmissions: request.readLarge !== undefined,
       deadlineMs: request.deadlineMs,
       nextKind: () => 'records',
       onReply: (from, reply) => this.#onReply(from, reply),
@@ -120,8 +131,10 @@ class ReconciledRead {
     const outcome = await this.#followTally();
     this.#isFinished = true;
     this.#fanOut.stop();
+    // A write-back that waits for a disk keeps this object alive.
+    this.#recordsByNode.clear();
     if (this.#newest !== undefined) this.#readRepair.repair(this.#newest, this.#tally.staleReplicas());
-    if (outcome === 'run paxos' || outcome === 'retry') return outcome;
+    if (typeof outcome === 'string') return outcome;
     const { observer } = this.#nodeContext;
     observer.count(outcome.kind === 'unavailable' ? 'gets.unavailable' : 'gets.answered');
     return outcome;
@@ -130,10 +143,13 @@ class ReconciledRead {
   /** Does what the tally decides, until that ends the attempt. */
   async #followTally(): Promise<AttemptOutcome> {
     for (;;) {
-      const action = this.#tally.next({
-        isExhausted: this.#fanOut.isExhausted,
-        hasTimedOut: this.#hasTimedOut,
-      });
+      const action =
+        this.omittedBytes > 0
+          ? 'read large'
+          : this.#tally.next({
+              isExhausted: this.#fanOut.isExhausted,
+              hasTimedOut: this.#hasTimedOut,
+            });
       if (action !== 'wait') this.#cancelHedge?.();
       switch (action) {
         case 'wait':
@@ -157,13 +173,17 @@ class ReconciledRead {
           return this.#toUnavailable();
         case 'run paxos':
         case 'retry':
+        case 'read large':
           return action;
       }
     }
   }
 
   #onReply(from: NodeId, reply: ReplicaRecords | Fingerprints | undefined): void {
-    if (!this.#tallyReply(from, reply)) {
+    const omittedBytes = reply instanceof Fingerprints ? undefined : reply?.omittedSizes?.get(0);
+    if (omittedBytes !== undefined && this.#request.readLarge !== undefined) {
+      this.omittedBytes = Math.max(this.omittedBytes, omittedBytes);
+    } else if (!this.#tallyReply(from, reply)) {
       if (!this.#isFinished) this.#fanOut.queryNext();
     } else if (this.#isFinished && this.#newest !== undefined && this.#tally.staleReplicas().includes(from)) {
       this.#readRepair.repair(this.#newest, [from]);
