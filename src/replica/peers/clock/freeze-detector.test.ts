@@ -7,6 +7,8 @@ import { WakeProbes } from '../../../sim/clients/wake-probes.ts';
 import { sleepMachines } from '../../../sim/machine-sleep.ts';
 import { toTick } from '../rpc/request-age.ts';
 import { FreezeDetector, toReplyTick } from './freeze-detector.ts';
+import { MajorityClock } from './majority-clock.ts';
+import { NodeClock } from './node-clock.ts';
 
 const peer = 'n2' as NodeId;
 
@@ -145,7 +147,7 @@ for (const [title, happen] of Object.entries(harmless)) {
   });
 }
 
-test('after a timestamp has revealed a freeze, a pong that waited through it starts no TTL in the past', () =>
+test('after a timestamp has revealed a freeze, a pong that waited through it starts no TTL in the past', (context) =>
   withSimCluster({}, async ({ world, cluster, machine, node }) => {
     const [n1, n2, n3] = [machine(1), machine(2), machine(3)];
     cluster.network.block(n3.id, n1.id, 'hold');
@@ -163,7 +165,11 @@ test('after a timestamp has revealed a freeze, a pong that waited through it sta
     await world.sleep(1_000);
     assert.equal(node(1).timeBounds().latestMs, Infinity);
     cluster.network.unblock(n3.id, n1.id);
+    // The pings behind the pong would reveal the freeze again, so the bounds alone do not show that it was ignored.
+    const pongs = context.mock.method(NodeClock.prototype, 'recordPeerTime');
+    const readings = context.mock.method(MajorityClock.prototype, 'recordReading');
     await world.sleep(0.1 * second);
+    assert.ok(pongs.mock.callCount() > readings.mock.callCount(), 'a pong has been ignored');
     assert.equal(node(1).timeBounds().latestMs, Infinity);
   }));
 
