@@ -2,7 +2,6 @@
 
 import { parseArgs } from 'node:util';
 
-import { patientTiming } from '../../test/e2e/wait-timeout.ts';
 import { comparisons, type Effort } from './comparisons.ts';
 import type { Load } from './loads.ts';
 import { shapes, type Shape } from './shapes.ts';
@@ -99,9 +98,13 @@ export function parsePlans(args: string[]): {
   return { plans, versions };
 }
 
-/** A quick run meets cold nodes, perhaps on a busy machine, where healthy requests can outlast the default timeout. */
+/**
+ * A quick run meets cold nodes, perhaps on a busy machine, where healthy requests can outlast the default timeout. A still longer one would
+ * delay a new region, which is in sync no sooner than two timeouts after its start.
+ */
 function withLongTimeout(shape: Shape): Shape {
-  return (variant) => shape({ ...variant, cluster: { timing: patientTiming, ...variant.cluster } });
+  return (variant) =>
+    shape({ ...variant, cluster: { timing: { requestTimeoutMs: 15_000 }, ...variant.cluster } });
 }
 
 function parseSetting(json: string): Setting {

@@ -32,15 +32,18 @@ export async function startRegions(
   const moveKeys = async (): Promise<void> => {
     const movedText = `Keys under ${prefix} ${home === 'any' ? 'are active-active' : `have the home region ${home}`}`;
     let isAccepted = false;
+    let lastError: unknown;
     // The change is refused until the regions are in sync, and then takes a few seconds.
     const hasMoved = async (): Promise<boolean> => {
       const change = isAccepted ? [] : ['--home', `${prefix}=${home}`];
-      const settings = await run(eu, 'settings', ...change).catch(() => undefined);
+      const settings = await run(eu, 'settings', ...change).catch(
+        (error: unknown) => void (lastError = error),
+      );
       isAccepted ||= settings !== undefined;
       return settings?.includes(movedText) === true;
     };
     if (!(await waitUntil(hasMoved, { timeoutMs: movedWithinMs })))
-      throw new Error(`the home of the keys did not change to ${home}`);
+      throw new Error(`the home of the keys did not change to ${home}: ${String(lastError)}`);
   };
   try {
     // Regions cannot be linked while either is still creating its key groups.
