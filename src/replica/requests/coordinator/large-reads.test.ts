@@ -208,3 +208,18 @@ test('reads succeed beside a stale replica whose disk hangs, and their repairs d
     kill(harness.machine(3));
     assert.equal(lengthOf(await harness.node(1).get({ key })), size - 1, 'a read that needs the repair');
   }));
+
+for (const r of [2, 3]) {
+  test(`reads with r=${r} that need a replica with too many repairs wait for it until their timeout [slow]`, () =>
+    withSimCluster(withoutRepair, async (harness) => {
+      const [key, size, { diskHang }] = [keyOf(0), withoutRepair.valueBytesMax, harness.machine(1)];
+      await writeWithoutN1(harness, key, size);
+      if (r === 2) kill(harness.machine(3));
+      diskHang.begin('fsyncs');
+      const reads = Array.from({ length: 80 }, () => harness.node(1).get({ key, r }));
+      await harness.world.sleep(second / 2);
+      assert.equal((await harness.node(1).get({ key, r, timeoutMs: 200 })).kind, 'unavailable');
+      diskHang.end();
+      for (const outcome of await Promise.all(reads)) assert.equal(lengthOf(outcome), size);
+    }));
+}

@@ -12,7 +12,7 @@ import { assert } from '../../../core/errors.ts';
 import { formatTimeout } from '../../../core/text/format-duration.ts';
 import { Fingerprints } from '../../../core/record/fingerprint.ts';
 import type { TokenKey } from '../../../core/record/key-bytes.ts';
-import { buildRun } from '../../../core/record/entry-run.ts';
+import { buildRun, type EntryRun } from '../../../core/record/entry-run.ts';
 import { isSameExpiryUpdate } from '../../../core/record/expiry-update.ts';
 import { compareVersions } from '../../../core/record/merge.ts';
 import { reconcileRecords } from '../../../core/siblings/sibling-record.ts';
@@ -24,7 +24,7 @@ import { sendRecords, type NodeContext } from '../../node-context.ts';
 import type { ReadOutcome } from '../api/request-outcomes.ts';
 import { createClockAheadRefusal } from '../api/write-validation.ts';
 import { ReadFanOut } from './read-fan-out.ts';
-import { ReadTally } from './read-tally.ts';
+import { ReadTally, type WriteBack } from './read-tally.ts';
 import type { ReadRepair } from '../../repair/read-repair.ts';
 
 /** The delay before a read is retried after a replica has refused the write-back as stale. */
@@ -95,6 +95,7 @@ class ReconciledRead {
   #newest: StoredRecord | undefined;
   #hasTimedOut = false;
   #cancelHedge: CancelTimer | undefined;
+  readonly #resendTimers: CancelTimer[] = [];
   #isFinished = false;
   #wake: () => void = () => undefined;
 
@@ -131,6 +132,7 @@ class ReconciledRead {
     const outcome = await this.#followTally();
     this.#isFinished = true;
     this.#fanOut.stop();
+    for (const cancel of this.#resendTimers) cancel();
     // A write-back that waits for a disk keeps this object alive.
     this.#recordsByNode.clear();
     if (this.#newest !== undefined) this.#readRepair.repair(this.#newest, this.#tally.staleReplicas());
@@ -245,23 +247,37 @@ class ReconciledRead {
     observer.count('reads.written-back');
     // A lagging replica may have to fetch most of a large value before it can store the value, so query another replica in the meantime.
     if (record.isTree) this.#fanOut.queryNext();
+    this.#send(writeBack, buildRun([record], checksum), [...writeBack.pendingIds]);
+    this.#cancelHedge = clock.startTimer(config.timing.hedgeAfterMs, () => {
+      this.#tally.markWriteBack('overdue');
+      this.#fanOut.queryNext();
+      this.#wake();
+    });
+  }
+
+  /** An overloaded replica gets the write-back again until the read ends, because the read may have no other replica to turn to. */
+  #send(writeBack: WriteBack, run: EntryRun, nodeIds: readonly NodeId[]): void {
+    const { clock, config } = this.#nodeContext;
     sendRecords(this.#nodeContext, {
-      run: buildRun([record], checksum),
-      nodeIds: [...writeBack.pendingIds],
+      run,
+      nodeIds,
       hintFor: undefined,
       path: 'read',
       ageMsMax: undefined,
       timeoutMs: this.#request.timeoutMs,
       onResult: (from, reply) => {
         const result = reply.kind === 'stored' ? (reply.refusals[0]?.code ?? 'stored') : 'no reply';
-        this.#tally.addWriteBackResult(writeBack, from, result);
+        if (result === 'OVERLOADED' && !this.#isFinished) {
+          this.#resendTimers.push(
+            clock.startTimer(config.timing.hedgeAfterMs, () => this.#send(writeBack, run, [from])),
+          );
+          this.#tally.markWriteBack('overdue');
+          this.#fanOut.queryNext();
+        } else {
+          this.#tally.addWriteBackResult(writeBack, from, result);
+        }
         this.#wake();
       },
-    });
-    this.#cancelHedge = clock.startTimer(config.timing.hedgeAfterMs, () => {
-      this.#tally.markWriteBack('overdue');
-      this.#fanOut.queryNext();
-      this.#wake();
     });
   }
 
