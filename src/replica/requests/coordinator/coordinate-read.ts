@@ -46,6 +46,10 @@ export interface ReadBatch {
   readonly largeFetchLimiter: LargeFetchLimiter;
   /** Set if an earlier batch has learned the sizes of these records. */
   readonly isRefetch?: true;
+  /** Set if the sizes came from one node, which may be stale. `exceed` starts a read again that has turned out to be larger. */
+  readonly estimate?:
+    | { readonly bytes: number; readonly exceed: (read: ReadRequest, bytes: number) => Promise<ReadOutcome> }
+    | undefined;
   /** Called once for each read. */
   readonly onOutcome: (read: ReadRequest, outcome: ReadOutcome) => void;
 }
@@ -151,7 +155,7 @@ class CoordinatedReads {
         last.bytes += bytes;
       }
     }
-    for (const refetch of refetches) this.#refetch(refetch.reads, refetch.bytes, onOutcome);
+    for (const refetch of refetches) this.#refetch(refetch.reads, refetch.bytes, onOutcome, 'estimate');
   }
 
   /** Reserves the client's memory for a large record. Returns the outcome of a read that gets none. */
@@ -170,20 +174,33 @@ class CoordinatedReads {
   }
 
   /** Reads records of `bytes` in total, once the limit on bytes in flight allows it. */
-  #refetch(reads: readonly ReadRequest[], bytes: number, deliver: ReadBatch['onOutcome']): void {
+  #refetch(
+    reads: readonly ReadRequest[],
+    bytes: number,
+    deliver: ReadBatch['onOutcome'],
+    isEstimate?: 'estimate',
+  ): void {
     const { largeFetchLimiter, r } = this.#batch;
     // A client's own timeout includes the wait.
     const hasOwnTimeout = reads.some(({ options }) => options?.timeoutMs !== undefined);
     const deadlineMs = this.#deadlineMs + (hasOwnTimeout ? 0 : limits.queueWaitMsMax);
-    let pendingCount = reads.length;
+    const pendingReads = new Set(reads);
+    const release = (read: ReadRequest): void => {
+      if (pendingReads.delete(read) && pendingReads.size === 0) largeFetchLimiter.release(bytes);
+    };
+    const exceed = (read: ReadRequest, actualBytes: number): Promise<ReadOutcome> => {
+      release(read);
+      return this.#readLarge(read, actualBytes);
+    };
+    const estimate = isEstimate && { bytes, exceed };
     largeFetchLimiter.acquire(bytes, () => {
       const nowMs = this.#nodeContext.clock.monotonicNow();
       const timeoutMs = Math.min(this.#batch.timeoutMs, deadlineMs - nowMs);
       const onOutcome: ReadBatch['onOutcome'] = (read, outcome) => {
         deliver(read, outcome);
-        if (--pendingCount === 0) largeFetchLimiter.release(bytes);
+        release(read);
       };
-      const batch = { ...this.#batch, reads, isRefetch: true, timeoutMs, onOutcome } as const;
+      const batch = { ...this.#batch, reads, isRefetch: true, estimate, timeoutMs, onOutcome } as const;
       // Without their reservations, the fetches of closed connections would pile up ahead of those that have a reader.
       const hasReader = reads.some(({ memory }) => memory?.isRevoked !== true);
       if (timeoutMs > 0 && hasReader) return coordinateReads(this.#nodeContext, this.#readRepair, batch);
@@ -312,13 +329,19 @@ class CoordinatedReads {
     if (read === undefined || this.#isDetached(index)) return;
     this.#detach(index);
     this.#nodeContext.observer.count('gets.reconciled');
+    const { isRefetch, estimate } = this.#batch;
     const isMetered =
       read.memory !== undefined &&
-      this.#batch.isRefetch !== true &&
+      (isRefetch !== true || estimate !== undefined) &&
       this.#nodeContext.placement.level >= featureLevels.boundedReads;
-    const readLarge = isMetered ? (bytes: number) => this.#readLarge(read, bytes) : undefined;
-    const request = { ...this.#batch, key: read, deadlineMs: this.#deadlineMs, readLarge };
-    void reconcileRead(this.#nodeContext, this.#readRepair, request).then((outcome) =>
+    const request = { ...this.#batch, key: read, deadlineMs: this.#deadlineMs };
+    const onSize = (bytes: number): Promise<ReadOutcome> => {
+      if (estimate === undefined) return this.#readLarge(read, bytes);
+      if (bytes > estimate.bytes) return estimate.exceed(read, bytes);
+      return reconcileRead(this.#nodeContext, this.#readRepair, request);
+    };
+    const readLarge = isMetered ? onSize : undefined;
+    void reconcileRead(this.#nodeContext, this.#readRepair, { ...request, readLarge }).then((outcome) =>
       this.#deliver(read, outcome),
     );
   }

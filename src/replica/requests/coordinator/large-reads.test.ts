@@ -223,3 +223,18 @@ for (const r of [2, 3]) {
       for (const outcome of await Promise.all(reads)) assert.equal(lengthOf(outcome), size);
     }));
 }
+
+for (const staleSize of [100, 70_000, 300_000]) {
+  test(`a coordinator with a stale version of ${staleSize} bytes reserves enough for the newest one`, () =>
+    withSimCluster(withoutRepair, async (harness) => {
+      const [key, size] = [keyOf(0), 200_000];
+      await harness.node(1).put({ key, value: new Uint8Array(staleSize), w: 3 });
+      await writeWithoutN1(harness, key, size);
+      const memory: ReadMemoryBudget = { admit: (_, needed) => (needed < size ? undefined : refusal) };
+      // Together they exceed the limit on bytes in flight, so each must free its share.
+      const reads = Array.from({ length: 300 }, () => harness.node(1).get({ key, memory }));
+      for (const outcome of await Promise.all(reads))
+        assert.equal(outcome.kind === 'unavailable' && outcome.message, refusal.message);
+      assert.equal(lengthOf(await harness.node(1).get({ key, memory: { admit: () => undefined } })), size);
+    }));
+}

@@ -24,7 +24,7 @@ import { sendRecords, type NodeContext } from '../../node-context.ts';
 import type { ReadOutcome } from '../api/request-outcomes.ts';
 import { createClockAheadRefusal } from '../api/write-validation.ts';
 import { ReadFanOut } from './read-fan-out.ts';
-import { ReadTally, type WriteBack } from './read-tally.ts';
+import { ReadTally, type ReadAction, type WriteBack } from './read-tally.ts';
 import type { ReadRepair } from '../../repair/read-repair.ts';
 
 /** The delay before a read is retried after a replica has refused the write-back as stale. */
@@ -85,6 +85,7 @@ export async function reconcileRead(
 class ReconciledRead {
   /** The size of the largest record that a node has omitted. */
   omittedBytes = 0;
+  #omittedCount = 0;
   readonly #nodeContext: NodeContext;
   readonly #readRepair: ReadRepair;
   readonly #request: ReconcileRequest;
@@ -145,13 +146,7 @@ class ReconciledRead {
   /** Does what the tally decides, until that ends the attempt. */
   async #followTally(): Promise<AttemptOutcome> {
     for (;;) {
-      const action =
-        this.omittedBytes > 0
-          ? 'read large'
-          : this.#tally.next({
-              isExhausted: this.#fanOut.isExhausted,
-              hasTimedOut: this.#hasTimedOut,
-            });
+      const action = this.#nextAction();
       if (action !== 'wait') this.#cancelHedge?.();
       switch (action) {
         case 'wait':
@@ -181,10 +176,20 @@ class ReconciledRead {
     }
   }
 
+  #nextAction(): ReadAction | 'read large' {
+    const { isExhausted, isWaiting } = this.#fanOut;
+    if (this.#omittedCount === 0) return this.#tally.next({ isExhausted, hasTimedOut: this.#hasTimedOut });
+    if (this.#hasTimedOut) return 'fail';
+    // The first size may be that of a stale version.
+    const hasSizes = this.#omittedCount + this.#tally.authoritativeCount >= this.#request.r;
+    return hasSizes || !isWaiting ? 'read large' : 'wait';
+  }
+
   #onReply(from: NodeId, reply: ReplicaRecords | Fingerprints | undefined): void {
     const omittedBytes = reply instanceof Fingerprints ? undefined : reply?.omittedSizes?.get(0);
     if (omittedBytes !== undefined && this.#request.readLarge !== undefined) {
       this.omittedBytes = Math.max(this.omittedBytes, omittedBytes);
+      this.#omittedCount++;
     } else if (!this.#tallyReply(from, reply)) {
       if (!this.#isFinished) this.#fanOut.queryNext();
     } else if (this.#isFinished && this.#newest !== undefined && this.#tally.staleReplicas().includes(from)) {
