@@ -72,7 +72,9 @@ try {
     nodes.at(-1)?.signal('SIGCONT');
     interruption.signal.throwIfAborted();
     const endedAtMs = performance.now();
-    const isDrained = await waitUntil(() => areBudgetsEmpty(port), { timeoutMs: 300_000 });
+    const isDrained =
+      nodes.every((node) => node.isRunning) &&
+      (await waitUntil(() => areBudgetsEmpty(port), { timeoutMs: 300_000 }));
     const drainSeconds = Math.round((performance.now() - endedAtMs) / 1_000);
     const hasRecovered = isDrained && (await waitUntil(storeLargeValue, { timeoutMs: 60_000 }));
     const peaks = nodes.map((node) => node.takePeakBytes());

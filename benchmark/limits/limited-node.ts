@@ -51,10 +51,14 @@ export class LimitedNode {
     this.#closed = once(this.#child, 'close');
   }
 
+  get isRunning(): boolean {
+    return this.#child.exitCode === null && this.#child.signalCode === null;
+  }
+
   /** The peak resident memory since the last call, which includes the program's shared pages; undefined if the node has exited. */
   takePeakBytes(): number | undefined {
-    const { pid, exitCode, signalCode } = this.#child;
-    if (exitCode !== null || signalCode !== null) return undefined;
+    if (!this.isRunning) return undefined;
+    const { pid } = this.#child;
     const kibibytes = /^VmHWM:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
     if (kibibytes === undefined) return undefined;
     writeFileSync(`/proc/${pid}/clear_refs`, '5');
