@@ -219,4 +219,12 @@ export const overloadMutations: readonly Mutation[] = [
     replace: '',
     tests: ['src/replica/requests/coordinator/large-reads.test.ts'],
   },
+  {
+    name: 'requests-need-headroom',
+    guarantee: 'a small container takes fewer large writes as it nears its memory limit',
+    file: 'src/frontends/redis/redis-limits.ts',
+    find: 'limits.headroom.refuses(requestBytes, ownBytes, server.wallNow())',
+    replace: 'false',
+    tests: ['src/frontends/redis/connection/connection-memory.test.ts'],
+  },
 ];

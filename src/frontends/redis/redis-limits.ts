@@ -1,6 +1,7 @@
 /** Resource limits for Redis clients: per request, per connection, and for all connections together. */
 
 import { clientLimits } from '../client-limits.ts';
+import { Headroom } from '../memory/headroom.ts';
 import { readProcessMemory, type ProcessMemory } from '../memory/process-memory.ts';
 import { computeRequestBudgetBytes, isMemoryScarce, slackBytes } from '../memory/write-budgets.ts';
 
@@ -20,6 +21,8 @@ export interface RedisLimits extends RequestLimits {
   readonly outputBytesMax: number;
   /** Maximum bytes of received requests that have no reply yet, across all connections. */
   readonly requestBytesTotalMax: number;
+  /** A second such limit, which falls as the process nears its memory limit. */
+  readonly headroom: Headroom;
   /** How many times the commands queued by `MULTI` count toward that limit. They take heap, so they count more if the heap is small. */
   readonly queuedBytesWeight: number;
   /** How many times a running request counts. An atomic update also holds old values and proposals, and even `SET` can become one. */
@@ -78,6 +81,7 @@ export function computeRedisLimits(
     pipelineMax: clientLimits.clientPipelineMax,
     outputBytesMax: clientLimits.clientOutputBytesMax,
     requestBytesTotalMax,
+    headroom: new Headroom(memory),
     // The room for queued commands depends on the heap, so it does not shrink with the budget.
     queuedBytesWeight: Math.max(1, (fullBudgetWeight * requestBytesTotalMax) / bodyBytesInFlightMax),
     runningBytesWeight: isMemoryScarce(memory) ? 3 : 1,
@@ -95,4 +99,17 @@ export function weighRequests(limits: RedisLimits, runningBytes: number, unstart
   // The weight counts only up to the connection's own limit, so that one pipeline leaves room for others.
   const weightedBytes = Math.min(limits.runningBytesWeight * runningBytes, limits.requestBytesMax);
   return Math.min(unstartedBytes + Math.max(runningBytes, weightedBytes), limits.countedBytesMax);
+}
+
+/** Whether a connection that counts `ownBytes` must be refused. */
+export function isOverRequestBudget(
+  { limits, stats }: { readonly limits: RedisLimits; readonly stats: { readonly requestBytes: number } },
+  { server }: { readonly server: { readonly wallNow: () => number } },
+  ownBytes: number,
+): boolean {
+  const { requestBytes } = stats;
+  return (
+    requestBytes > limits.requestBytesTotalMax ||
+    limits.headroom.refuses(requestBytes, ownBytes, server.wallNow())
+  );
 }

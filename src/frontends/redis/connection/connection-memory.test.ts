@@ -11,6 +11,7 @@ import {
 } from '../../../../test/support/frontends/suspended-operations.ts';
 import { until } from '../../../../test/support/frontends/test-harness.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { Headroom } from '../../memory/headroom.ts';
 import { computeRedisLimits } from '../redis-limits.ts';
 import { PendingQueue } from './pending-queue.ts';
 
@@ -136,4 +137,24 @@ test('a request that overdraws the budget only by starting keeps its connection,
   assert.equal(await client.reply(), '+OK\r\n');
   client.send(multibulk('PING'));
   assert.equal(await client.reply(), '+PONG\r\n');
+});
+
+test("near the limit of a small container, a second client's upload is refused, but not a lone client's", async (context) => {
+  let residentBytes = 480e6;
+  const limits = { headroom: new Headroom({ totalBytes: 2 ** 29, heapBytes: 2 ** 28 }, () => residentBytes) };
+  const harness = await startRedisHarness(context, { valueBytesMax: 1 << 22, limits });
+  const writes = suspendWrites(harness.node);
+  const request = multibulk('SET', 'a', 'x'.repeat(3e6));
+  const [lone, refused, later] = [await harness.connect(), await harness.connect(), await harness.connect()];
+  lone.send(request);
+  await until(() => writes.length === 1);
+  refused.send(request);
+  await until(() => refused.socket.readableEnded || writes.length > 1);
+  assert.equal(writes.length, 1);
+  assert.match(await refused.ended(), /^-BUSY /);
+  residentBytes = 300e6;
+  later.send(request);
+  await until(() => writes.length === 2);
+  for (const write of writes) write.complete();
+  assert.deepEqual([await lone.reply(), await later.reply()], ['+OK\r\n', '+OK\r\n']);
 });
