@@ -223,7 +223,7 @@ export const overloadMutations: readonly Mutation[] = [
     name: 'requests-need-headroom',
     guarantee: 'a small container takes fewer large writes as it nears its memory limit',
     file: 'src/frontends/redis/redis-limits.ts',
-    find: 'limits.headroom.refuses(requestBytes, ownBytes, server.wallNow())',
+    find: 'limits.headroom.refuses(requestBytes, own.requestBytes, server.wallNow())',
     replace: 'false',
     tests: ['src/frontends/redis/connection/connection-memory.test.ts'],
   },

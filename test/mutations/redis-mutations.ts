@@ -255,7 +255,7 @@ export const redisMutations: readonly Mutation[] = [
     name: 'redis-requests-bound',
     guarantee: 'the total size of the requests of all Redis connections is bounded',
     file: 'src/frontends/redis/connection/redis-connection.ts',
-    find: 'isChecked && isOverRequestBudget(this.#context, this.session, requestBytes)',
+    find: 'isChecked && isOverRequestBudget(this.#context, this.session, own)',
     replace: 'false',
     tests: [connections],
   },

@@ -101,15 +101,17 @@ export function weighRequests(limits: RedisLimits, runningBytes: number, unstart
   return Math.min(unstartedBytes + Math.max(runningBytes, weightedBytes), limits.countedBytesMax);
 }
 
-/** Whether a connection that counts `ownBytes` must be refused. */
+/** Only larger uploads need headroom. A node that is full of keys never has any, and must still serve pipelines of ordinary commands. */
+const smallUploadBytesMax = 256 * 1024;
+
+/** Whether a connection must be refused, given what its `own` requests count. */
 export function isOverRequestBudget(
   { limits, stats }: { readonly limits: RedisLimits; readonly stats: { readonly requestBytes: number } },
   { server }: { readonly server: { readonly wallNow: () => number } },
-  ownBytes: number,
+  own: { readonly requestBytes: number; readonly unstartedBytes: number },
 ): boolean {
   const { requestBytes } = stats;
-  return (
-    requestBytes > limits.requestBytesTotalMax ||
-    limits.headroom.refuses(requestBytes, ownBytes, server.wallNow())
-  );
+  if (requestBytes > limits.requestBytesTotalMax) return true;
+  if (own.unstartedBytes <= smallUploadBytesMax) return false;
+  return limits.headroom.refuses(requestBytes, own.requestBytes, server.wallNow());
 }

@@ -158,3 +158,25 @@ test("near the limit of a small container, a second client's upload is refused, 
   for (const write of writes) write.complete();
   assert.deepEqual([await lone.reply(), await later.reply()], ['+OK\r\n', '+OK\r\n']);
 });
+
+for (const { clients, depth, valueBytes } of [
+  { clients: 20, depth: 100, valueBytes: 1_000 },
+  { clients: 20, depth: 1, valueBytes: 100_000 },
+  { clients: 2, depth: 20, valueBytes: 100_000 },
+]) {
+  test(`a small container that stays near its limit serves ${clients} pipelines of ${depth} × ${valueBytes} bytes`, async (context) => {
+    const memory = { totalBytes: 2 ** 29, heapBytes: 2 ** 28 };
+    const limits = { ...computeRedisLimits(1 << 20, memory), headroom: new Headroom(memory, () => 430e6) };
+    const harness = await startRedisHarness(context, { valueBytesMax: 1 << 20, limits });
+    const writes = suspendWrites(harness.node);
+    const sockets = await Promise.all(Array.from({ length: clients }, () => harness.connect()));
+    for (const [id, client] of sockets.entries()) {
+      for (let index = 0; index < depth; index++)
+        client.send(multibulk('SET', `${id}:${index}`, 'x'.repeat(valueBytes)));
+    }
+    await until(() => writes.length === clients * depth);
+    for (const write of writes) write.complete();
+    for (const client of sockets)
+      for (let index = 0; index < depth; index++) assert.equal(await client.reply(), '+OK\r\n');
+  });
+}
