@@ -2,6 +2,7 @@
 
 import { computeReplyLimits, ReplyBudget } from '../../frontends/memory/reply-budget.ts';
 import { createEventLoop } from '../../frontends/operations/event-loop.ts';
+import { computeRedisLimits } from '../../frontends/redis/redis-limits.ts';
 import { createRedisFrontend, type RedisFrontend } from '../../frontends/redis/redis-server.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
@@ -12,7 +13,9 @@ import { SimRedisClient } from './sim-redis-client.ts';
 import type { StoreErrorInjector } from './store-error-injector.ts';
 
 /** Fixed, so that a run does not depend on the memory of the real machine. */
-const budgetLimits = computeReplyLimits({ heapBytes: 2 ** 32, totalBytes: 2 ** 33 });
+const memory = { heapBytes: 2 ** 32, totalBytes: 2 ** 33 };
+const budgetLimits = computeReplyLimits(memory);
+const valueBytesMax = 1 << 20;
 
 export interface SimRedisOptions {
   /** Returns the one-way delay between a client and its node; none by default. */
@@ -69,7 +72,8 @@ export class SimRedis {
       eventLoop,
       config: {
         version: '',
-        valueBytesMax: 1 << 20,
+        valueBytesMax,
+        limits: computeRedisLimits(valueBytesMax, memory),
         unorderedPrefixes,
         replyBudget: isMemoryScarce
           ? new ScarceReplyBudget(budgetLimits, { eventLoop, coverage, random: random.fork('memory') })
