@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import type { Command } from '../../../src/frontends/redis/command/command.ts';
+import { freeQueuedArgumentsMax } from '../../../src/frontends/redis/memory/held-memory.ts';
 import type { ProtocolVersion } from '../../../src/frontends/redis/protocol/reply.ts';
 import type { RedisCommand } from '../../../src/sim/clients/sim-redis-client.ts';
 import type { SimHarnessOptions } from '../../support/replica/sim-harness.ts';
@@ -65,6 +66,19 @@ export const alone: Mode = {
     assert.deepEqual([merges, acceptedAtFirstReply], [0, 1]),
 };
 
+/** This is how reads, plain writes and blocking commands get into a merge. */
+const inMergedMulti: Mode = {
+  name: 'in a merged MULTI',
+  clients: 1,
+  wrap: (call) => inMerge(call, inTransaction(call)),
+  replyIndex: 5,
+  isNested: true,
+  check(call, { merges }) {
+    if (isLong(call)) assert.equal(merges, 0, 'the long transaction runs alone');
+    else assert.equal(merges, 1, 'the transaction is merged');
+  },
+};
+
 export const modes: readonly Mode[] = [
   alone,
   {
@@ -90,15 +104,7 @@ export const modes: readonly Mode[] = [
     isNested: true,
     check: (_call, { replies }) => assert.match(replies.slice(2).join(''), /^\+QUEUED\r\n\*2\r\n/),
   },
-  {
-    // This is how reads, plain writes and blocking commands get into a merge.
-    name: 'in a merged MULTI',
-    clients: 1,
-    wrap: (call) => inMerge(call, inTransaction(call)),
-    replyIndex: 5,
-    isNested: true,
-    check: (_call, { merges }) => assert.equal(merges, 1, 'the transaction is merged'),
-  },
+  inMergedMulti,
   {
     name: 'from Lua',
     clients: 1,
@@ -163,9 +169,15 @@ export function checkTopology(
   // A worker forwards a script with its source, so it cannot forward an unknown one.
   const isUnknownScript = evidence.replies.some((reply) => reply.includes('-NOSCRIPT'));
   if (cluster.workers === undefined || !hasOneRecord || isUnknownScript) return;
-  // The request before a merge is forwarded too.
+  // The request before a merge is forwarded too. Around a long transaction, so is each of the three requests of `inMerge`.
+  const otherCount = mode === inMergedMulti && isLong(call) ? 3 : evidence.merges;
   if (mode.isNested || isAtomicUpdate(call))
-    assert.equal(evidence.forwardedUpdates, mode.clients + evidence.merges, 'the call is forwarded');
+    assert.equal(evidence.forwardedUpdates, mode.clients + otherCount, 'the call is forwarded');
+}
+
+/** Whether a transaction with this call waits for its connection's earlier requests, instead of merging with them. */
+function isLong({ args }: TestCall): boolean {
+  return args.length >= freeQueuedArgumentsMax;
 }
 
 /** Whether the call is one atomic update on every topology, by the table of pipelines in the manual. */
