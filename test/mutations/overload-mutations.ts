@@ -220,6 +220,22 @@ export const overloadMutations: readonly Mutation[] = [
     tests: ['src/replica/requests/coordinator/large-reads.test.ts'],
   },
   {
+    name: 'stale-read-frees-its-fetch',
+    guarantee: 'reads that wait for a hung disk do not hold up the large reads of other keys',
+    file: 'src/replica/requests/coordinator/reconcile-read.ts',
+    find: 'this.#request.onStalled?.();',
+    replace: ';',
+    tests: ['src/replica/requests/coordinator/large-reads.test.ts'],
+  },
+  {
+    name: 'stale-read-backs-off',
+    guarantee: 'a read does not flood an overloaded replica with its write-back',
+    file: 'src/replica/requests/coordinator/reconcile-read.ts',
+    find: '2 * backoffMs',
+    replace: 'backoffMs',
+    tests: ['src/replica/requests/coordinator/large-reads.test.ts'],
+  },
+  {
     name: 'requests-need-headroom',
     guarantee: 'a small container takes fewer large writes as it nears its memory limit',
     file: 'src/frontends/redis/redis-limits.ts',

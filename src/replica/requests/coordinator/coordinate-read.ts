@@ -50,6 +50,8 @@ export interface ReadBatch {
   readonly estimate?:
     | { readonly bytes: number; readonly exceed: (read: ReadRequest, bytes: number) => Promise<ReadOutcome> }
     | undefined;
+  /** Frees a read's share of the `LargeFetchLimiter` before its outcome. */
+  readonly releaseFetch?: ((read: ReadRequest) => void) | undefined;
   /** Called once for each read. */
   readonly onOutcome: (read: ReadRequest, outcome: ReadOutcome) => void;
 }
@@ -185,11 +187,11 @@ class CoordinatedReads {
     const hasOwnTimeout = reads.some(({ options }) => options?.timeoutMs !== undefined);
     const deadlineMs = this.#deadlineMs + (hasOwnTimeout ? 0 : limits.queueWaitMsMax);
     const pendingReads = new Set(reads);
-    const release = (read: ReadRequest): void => {
+    const releaseFetch = (read: ReadRequest): void => {
       if (pendingReads.delete(read) && pendingReads.size === 0) largeFetchLimiter.release(bytes);
     };
     const exceed = (read: ReadRequest, actualBytes: number): Promise<ReadOutcome> => {
-      release(read);
+      releaseFetch(read);
       return this.#readLarge(read, actualBytes);
     };
     const estimate = isEstimate && { bytes, exceed };
@@ -198,9 +200,17 @@ class CoordinatedReads {
       const timeoutMs = Math.min(this.#batch.timeoutMs, deadlineMs - nowMs);
       const onOutcome: ReadBatch['onOutcome'] = (read, outcome) => {
         deliver(read, outcome);
-        release(read);
+        releaseFetch(read);
       };
-      const batch = { ...this.#batch, reads, isRefetch: true, estimate, timeoutMs, onOutcome } as const;
+      const batch = {
+        ...this.#batch,
+        reads,
+        isRefetch: true,
+        estimate,
+        releaseFetch,
+        timeoutMs,
+        onOutcome,
+      } as const;
       // Without their reservations, the fetches of closed connections would pile up ahead of those that have a reader.
       const hasReader = reads.some(({ memory }) => memory?.isRevoked !== true);
       if (timeoutMs > 0 && hasReader) return coordinateReads(this.#nodeContext, this.#readRepair, batch);
@@ -329,12 +339,14 @@ class CoordinatedReads {
     if (read === undefined || this.#isDetached(index)) return;
     this.#detach(index);
     this.#nodeContext.observer.count('gets.reconciled');
-    const { isRefetch, estimate } = this.#batch;
+    const { isRefetch, estimate, releaseFetch } = this.#batch;
     const isMetered =
       read.memory !== undefined &&
       (isRefetch !== true || estimate !== undefined) &&
       this.#nodeContext.placement.level >= featureLevels.boundedReads;
-    const request = { ...this.#batch, key: read, deadlineMs: this.#deadlineMs };
+    // A hung disk must not hold up the large reads of other keys. The client's reservation still bounds what this read holds.
+    const onStalled = read.memory && (() => releaseFetch?.(read));
+    const request = { ...this.#batch, key: read, deadlineMs: this.#deadlineMs, onStalled };
     const onSize = (bytes: number): Promise<ReadOutcome> => {
       if (estimate === undefined) return this.#readLarge(read, bytes);
       if (bytes > estimate.bytes) return estimate.exceed(read, bytes);

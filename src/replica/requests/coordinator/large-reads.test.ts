@@ -16,6 +16,7 @@ import { encodeRecord } from '../../../core/record/record.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import type { NodeApi } from '../../node-api.ts';
 import { ReplicaReads } from '../../replica-reads.ts';
+import { Replica } from '../../replica.ts';
 import { createRead, type ReadRequest } from '../api/client-request.ts';
 import type { ReadMemoryBudget, ReadOutcome } from '../api/request-outcomes.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
@@ -223,6 +224,34 @@ for (const r of [2, 3]) {
       for (const outcome of await Promise.all(reads)) assert.equal(lengthOf(outcome), size);
     }));
 }
+
+for (const r of [2, 3]) {
+  test(`reads with r=${r} that wait for a hung disk do not hold up a large read of another key [slow]`, () =>
+    withSimCluster(withoutRepair, async (harness) => {
+      const [staleKey, key, size] = [keyOf(0), keyOf(1), withoutRepair.valueBytesMax];
+      const memory = { admit: () => undefined };
+      await harness.node(1).put({ key, value: new Uint8Array(size), w: 3 });
+      await writeWithoutN1(harness, staleKey, size);
+      if (r === 2) kill(harness.machine(3));
+      await harness.world.sleep(5 * second);
+      harness.machine(1).diskHang.begin('fsyncs');
+      const reads = Array.from({ length: 60 }, () => harness.node(1).get({ key: staleKey, r, memory }));
+      await harness.world.sleep(second / 10);
+      assert.equal(lengthOf(await harness.node(1).get({ key, memory, timeoutMs: 1_000 })), size);
+      for (const outcome of await Promise.all(reads)) assert.equal(outcome.kind, 'unavailable');
+    }));
+}
+
+test('a read backs off from a replica with too many repairs [slow]', (context) =>
+  withSimCluster(withoutRepair, async (harness) => {
+    const [key, readCount] = [keyOf(0), 100];
+    await writeWithoutN1(harness, key, withoutRepair.valueBytesMax);
+    harness.machine(1).diskHang.begin('fsyncs');
+    const { mock } = context.mock.method(Replica.prototype, 'store');
+    await Promise.all(Array.from({ length: readCount }, () => harness.node(1).get({ key, r: 3 })));
+    const copyCount = mock.calls.filter((call) => call.arguments[1].path === 'read').length;
+    assert.ok(copyCount > readCount && copyCount <= 4 * readCount, `${copyCount} copies`);
+  }));
 
 for (const staleSize of [100, 70_000, 300_000]) {
   test(`a coordinator with a stale version of ${staleSize} bytes reserves enough for the newest one`, () =>

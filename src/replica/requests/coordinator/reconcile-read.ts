@@ -43,6 +43,8 @@ interface ReconcileRequest {
   readonly deadlineMs: number;
   /** If set, nodes send only the size of a large record. This function then takes over the read. */
   readonly readLarge?: ((bytes: number) => Promise<ReadOutcome>) | undefined;
+  /** Called, possibly several times, while the read fetches nothing and only waits for an overdue write-back. */
+  readonly onStalled?: (() => void) | undefined;
 }
 
 type AttemptOutcome = ReadOutcome | 'run paxos' | 'retry' | 'read large';
@@ -95,6 +97,7 @@ class ReconciledRead {
   readonly #recordsByNode = new Map<NodeId, StoredRecord>();
   #newest: StoredRecord | undefined;
   #hasTimedOut = false;
+  #isWriteBackOverdue = false;
   #cancelHedge: CancelTimer | undefined;
   readonly #resendTimers: CancelTimer[] = [];
   #isFinished = false;
@@ -150,6 +153,7 @@ class ReconciledRead {
       if (action !== 'wait') this.#cancelHedge?.();
       switch (action) {
         case 'wait':
+          if (this.#isWriteBackOverdue && !this.#fanOut.isWaiting) this.#request.onStalled?.();
           await new Promise<void>((resolve) => (this.#wake = resolve));
           break;
         case 'write back':
@@ -252,17 +256,22 @@ class ReconciledRead {
     observer.count('reads.written-back');
     // A lagging replica may have to fetch most of a large value before it can store the value, so query another replica in the meantime.
     if (record.isTree) this.#fanOut.queryNext();
-    this.#send(writeBack, buildRun([record], checksum), [...writeBack.pendingIds]);
-    this.#cancelHedge = clock.startTimer(config.timing.hedgeAfterMs, () => {
+    const { hedgeAfterMs } = config.timing;
+    this.#send(writeBack, buildRun([record], checksum), [...writeBack.pendingIds], hedgeAfterMs);
+    this.#cancelHedge = clock.startTimer(hedgeAfterMs, () => {
+      this.#isWriteBackOverdue = true;
       this.#tally.markWriteBack('overdue');
       this.#fanOut.queryNext();
       this.#wake();
     });
   }
 
-  /** An overloaded replica gets the write-back again until the read ends, because the read may have no other replica to turn to. */
-  #send(writeBack: WriteBack, run: EntryRun, nodeIds: readonly NodeId[]): void {
-    const { clock, config } = this.#nodeContext;
+  /**
+   * An overloaded replica gets the write-back again until the read ends, because the read may have no other replica to turn to. It must
+   * receive each copy before it can refuse it, so `backoffMs` doubles.
+   */
+  #send(writeBack: WriteBack, run: EntryRun, nodeIds: readonly NodeId[], backoffMs: number): void {
+    const { clock } = this.#nodeContext;
     sendRecords(this.#nodeContext, {
       run,
       nodeIds,
@@ -274,7 +283,7 @@ class ReconciledRead {
         const result = reply.kind === 'stored' ? (reply.refusals[0]?.code ?? 'stored') : 'no reply';
         if (result === 'OVERLOADED' && !this.#isFinished) {
           this.#resendTimers.push(
-            clock.startTimer(config.timing.hedgeAfterMs, () => this.#send(writeBack, run, [from])),
+            clock.startTimer(backoffMs, () => this.#send(writeBack, run, [from], 2 * backoffMs)),
           );
           this.#tally.markWriteBack('overdue');
           this.#fanOut.queryNext();
