@@ -52,6 +52,21 @@ export const allocatorEnvironment = {
   GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1',
 } as const;
 
+/**
+ * What a process with `totalBytes` of memory changes in `env`, unless the user has chosen a threshold.
+ *
+ * A burst of uploads fills the malloc heap with socket buffers of up to 64 KiB. The holes that they leave are too small for large replies,
+ * and cost about 100 MiB, which a small container lacks. Mapped buffers return to the system instead.
+ */
+export function chooseAllocatorOverrides(
+  totalBytes: number,
+  env: NodeJS.ProcessEnv,
+): Readonly<Record<string, string>> {
+  const usualThreshold = allocatorEnvironment.MALLOC_MMAP_THRESHOLD_;
+  const hasUsualThreshold = (env['MALLOC_MMAP_THRESHOLD_'] ?? usualThreshold) === usualThreshold;
+  return hasUsualThreshold && isMemoryScarce({ totalBytes }) ? { MALLOC_MMAP_THRESHOLD_: '16384' } : {};
+}
+
 /** The path of the program's entry point: `main.ts` in a source checkout, `main.js` in the published package. */
 export function mainPath(): string {
   return join(import.meta.dirname, '..', 'cli', `main${extname(import.meta.filename)}`);

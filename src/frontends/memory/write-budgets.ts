@@ -18,7 +18,9 @@ const fullBudgetsBytes = 512 * mebibyte;
 export const slackBytes = 2 * mebibyte;
 
 /** Whether a process has too little memory for the full budgets. */
-export function isMemoryScarce({ totalBytes }: ProcessMemory = readProcessMemory()): boolean {
+export function isMemoryScarce(
+  { totalBytes }: Pick<ProcessMemory, 'totalBytes'> = readProcessMemory(),
+): boolean {
   return totalBytes < otherBytes + fullBudgetsBytes;
 }
 
