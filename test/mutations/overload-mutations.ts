@@ -228,11 +228,19 @@ export const overloadMutations: readonly Mutation[] = [
     tests: ['src/replica/requests/coordinator/large-reads.test.ts'],
   },
   {
+    name: 'stale-read-paces-peers',
+    guarantee: 'reads send a slow peer no more write-backs than it can store within their timeout',
+    file: 'src/replica/requests/coordinator/reconcile-read.ts',
+    find: '(id) => id === config.id',
+    replace: '() => true',
+    tests: ['src/replica/requests/coordinator/large-reads.test.ts'],
+  },
+  {
     name: 'stale-read-backs-off',
     guarantee: 'a read does not flood an overloaded replica with its write-back',
     file: 'src/replica/requests/coordinator/reconcile-read.ts',
-    find: '2 * backoffMs',
-    replace: 'backoffMs',
+    find: 'overloadedRetryMs = 200',
+    replace: 'overloadedRetryMs = 50',
     tests: ['src/replica/requests/coordinator/large-reads.test.ts'],
   },
   {

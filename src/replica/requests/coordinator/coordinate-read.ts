@@ -344,7 +344,8 @@ class CoordinatedReads {
       read.memory !== undefined &&
       (isRefetch !== true || estimate !== undefined) &&
       this.#nodeContext.placement.level >= featureLevels.boundedReads;
-    // A hung disk must not hold up the large reads of other keys. The client's reservation still bounds what this read holds.
+    // This node's hung disk must not hold up its large reads of other keys. The client's reservation still bounds what this read holds.
+    // A read that waits for a peer keeps its share, which paces the write-backs to a slow peer.
     const onStalled = read.memory && (() => releaseFetch?.(read));
     const request = { ...this.#batch, key: read, deadlineMs: this.#deadlineMs, onStalled };
     const onSize = (bytes: number): Promise<ReadOutcome> => {

@@ -13,6 +13,7 @@ import {
 } from '../../../../test/support/replica/sim-harness.ts';
 import { crc32 } from '../../../core/bytes/crc32.ts';
 import { encodeRecord } from '../../../core/record/record.ts';
+import { healthyLink } from '../../../sim/network/link-conditions.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import type { NodeApi } from '../../node-api.ts';
 import { ReplicaReads } from '../../replica-reads.ts';
@@ -242,6 +243,19 @@ for (const r of [2, 3]) {
     }));
 }
 
+test('reads of many values that a peer lacks succeed over a thin link to it [slow]', () =>
+  withSimCluster(withoutRepair, async (harness) => {
+    const size = withoutRepair.valueBytesMax;
+    kill(harness.machine(1));
+    for (const key of keys.slice(1)) await harness.node(2).put({ key, value: new Uint8Array(size) });
+    await writeWithoutN1(harness, keyOf(0), size);
+    kill(harness.machine(3));
+    await harness.world.sleep(5 * second);
+    harness.cluster.network.setLink('n2', 'n1', { ...healthyLink, bytesPerSecond: 15e6 });
+    const reads = keys.map((key) => harness.node(2).get({ key, memory: { admit: () => undefined } }));
+    for (const outcome of await Promise.all(reads)) assert.equal(lengthOf(outcome), size);
+  }));
+
 test('a read backs off from a replica with too many repairs [slow]', (context) =>
   withSimCluster(withoutRepair, async (harness) => {
     const [key, readCount] = [keyOf(0), 100];
@@ -250,7 +264,7 @@ test('a read backs off from a replica with too many repairs [slow]', (context) =
     const { mock } = context.mock.method(Replica.prototype, 'store');
     await Promise.all(Array.from({ length: readCount }, () => harness.node(1).get({ key, r: 3 })));
     const copyCount = mock.calls.filter((call) => call.arguments[1].path === 'read').length;
-    assert.ok(copyCount > readCount && copyCount <= 4 * readCount, `${copyCount} copies`);
+    assert.ok(copyCount > readCount && copyCount <= 5 * readCount, `${copyCount} copies`);
   }));
 
 for (const staleSize of [100, 70_000, 300_000]) {

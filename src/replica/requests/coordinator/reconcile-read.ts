@@ -29,6 +29,8 @@ import type { ReadRepair } from '../../repair/read-repair.ts';
 
 /** The delay before a read is retried after a replica has refused the write-back as stale. */
 const purgedRetryMs = 10;
+/** The delay before an overloaded replica gets a write-back again. It must receive each copy before it can refuse it. */
+const overloadedRetryMs = 200;
 
 interface ReconcileRequest {
   readonly key: TokenKey;
@@ -43,7 +45,7 @@ interface ReconcileRequest {
   readonly deadlineMs: number;
   /** If set, nodes send only the size of a large record. This function then takes over the read. */
   readonly readLarge?: ((bytes: number) => Promise<ReadOutcome>) | undefined;
-  /** Called, possibly several times, while the read fetches nothing and only waits for an overdue write-back. */
+  /** Called, possibly several times, while the read fetches nothing and only waits for an overdue write-back to this node's disk. */
   readonly onStalled?: (() => void) | undefined;
 }
 
@@ -97,7 +99,7 @@ class ReconciledRead {
   readonly #recordsByNode = new Map<NodeId, StoredRecord>();
   #newest: StoredRecord | undefined;
   #hasTimedOut = false;
-  #isWriteBackOverdue = false;
+  #isLocalWriteBackOverdue = false;
   #cancelHedge: CancelTimer | undefined;
   readonly #resendTimers: CancelTimer[] = [];
   #isFinished = false;
@@ -153,7 +155,7 @@ class ReconciledRead {
       if (action !== 'wait') this.#cancelHedge?.();
       switch (action) {
         case 'wait':
-          if (this.#isWriteBackOverdue && !this.#fanOut.isWaiting) this.#request.onStalled?.();
+          if (this.#isLocalWriteBackOverdue && !this.#fanOut.isWaiting) this.#request.onStalled?.();
           await new Promise<void>((resolve) => (this.#wake = resolve));
           break;
         case 'write back':
@@ -256,21 +258,17 @@ class ReconciledRead {
     observer.count('reads.written-back');
     // A lagging replica may have to fetch most of a large value before it can store the value, so query another replica in the meantime.
     if (record.isTree) this.#fanOut.queryNext();
-    const { hedgeAfterMs } = config.timing;
-    this.#send(writeBack, buildRun([record], checksum), [...writeBack.pendingIds], hedgeAfterMs);
-    this.#cancelHedge = clock.startTimer(hedgeAfterMs, () => {
-      this.#isWriteBackOverdue = true;
+    this.#send(writeBack, buildRun([record], checksum), [...writeBack.pendingIds]);
+    this.#cancelHedge = clock.startTimer(config.timing.hedgeAfterMs, () => {
+      this.#isLocalWriteBackOverdue = [...writeBack.pendingIds].every((id) => id === config.id);
       this.#tally.markWriteBack('overdue');
       this.#fanOut.queryNext();
       this.#wake();
     });
   }
 
-  /**
-   * An overloaded replica gets the write-back again until the read ends, because the read may have no other replica to turn to. It must
-   * receive each copy before it can refuse it, so `backoffMs` doubles.
-   */
-  #send(writeBack: WriteBack, run: EntryRun, nodeIds: readonly NodeId[], backoffMs: number): void {
+  /** An overloaded replica gets the write-back again until the read ends, because the read may have no other replica to turn to. */
+  #send(writeBack: WriteBack, run: EntryRun, nodeIds: readonly NodeId[]): void {
     const { clock } = this.#nodeContext;
     sendRecords(this.#nodeContext, {
       run,
@@ -283,7 +281,7 @@ class ReconciledRead {
         const result = reply.kind === 'stored' ? (reply.refusals[0]?.code ?? 'stored') : 'no reply';
         if (result === 'OVERLOADED' && !this.#isFinished) {
           this.#resendTimers.push(
-            clock.startTimer(backoffMs, () => this.#send(writeBack, run, [from], 2 * backoffMs)),
+            clock.startTimer(overloadedRetryMs, () => this.#send(writeBack, run, [from])),
           );
           this.#tally.markWriteBack('overdue');
           this.#fanOut.queryNext();
