@@ -62,9 +62,9 @@ export function chooseAllocatorOverrides(
   totalBytes: number,
   env: NodeJS.ProcessEnv,
 ): Readonly<Record<string, string>> {
-  const usualThreshold = allocatorEnvironment.MALLOC_MMAP_THRESHOLD_;
-  const hasUsualThreshold = (env['MALLOC_MMAP_THRESHOLD_'] ?? usualThreshold) === usualThreshold;
-  return hasUsualThreshold && isMemoryScarce({ totalBytes }) ? { MALLOC_MMAP_THRESHOLD_: '16384' } : {};
+  const name = 'MALLOC_MMAP_THRESHOLD_';
+  const hasUsualThreshold = env[name] === undefined || env[name] === allocatorEnvironment[name];
+  return hasUsualThreshold && isMemoryScarce({ totalBytes }) ? { [name]: '16384' } : {};
 }
 
 /** The path of the program's entry point: `main.ts` in a source checkout, `main.js` in the published package. */

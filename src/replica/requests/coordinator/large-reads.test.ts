@@ -251,7 +251,8 @@ test('reads of many values that a peer lacks succeed over a thin link to it [slo
     await writeWithoutN1(harness, keyOf(0), size);
     kill(harness.machine(3));
     await harness.world.sleep(5 * second);
-    harness.cluster.network.setLink('n2', 'n1', { ...healthyLink, bytesPerSecond: 15e6 });
+    const thinLink = { ...healthyLink, bytesPerSecond: 15e6 };
+    harness.cluster.network.setLink(harness.node(2).id, harness.node(1).id, thinLink);
     const reads = keys.map((key) => harness.node(2).get({ key, memory: { admit: () => undefined } }));
     for (const outcome of await Promise.all(reads)) assert.equal(lengthOf(outcome), size);
   }));
