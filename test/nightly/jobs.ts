@@ -59,7 +59,7 @@ function listFaultJobs({ seed, folder }: JobOptions): readonly Job[] {
     defaults: '',
     five: '--nodes 5 --rate 2 frozen limping-cpu thin-link one-way-deaf slow-links saturated-master',
     tls: '--tls --rate 2',
-    workers: '--workers 2 --rate 2 frozen limping-cpu thin-link saturated-master',
+    workers: '--workers 2 frozen limping-cpu thin-link saturated-master',
     regions: '--regions frozen limping-cpu thin-link',
     'old-peer': '--last-release n2 killed frozen one-way-deaf slow-links saturated-master',
     'old-master': '--last-release n1 killed frozen slow-fsync slow-links',
