@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
+import { responseTable } from '../../../src/frontends/http/openapi/response-table.ts';
 import { eventually, until } from '../../support/wait.ts';
 import { runCommand } from '../run-command.ts';
 import { spawnNode } from '../serve-process.ts';
@@ -75,6 +76,8 @@ export class FaultRegion {
       this.#spawn(id, ['--listen', this.addressOf(id), '--join', this.addressOf()]);
       await eventually(() => fetch(`http://${this.addressOf(id)}/health`));
     }
+    // `apply` is refused until the node that receives it has heard from the new ones, which can be after they have started.
+    await until(() => this.#seesUp(ids), `${this.ids[0]} sees ${ids.join(', ')} as up`);
     const formerIds = this.ids;
     const [, version = ''] = /apply (\d+)/.exec(await this.run('leave', ...formerIds)) ?? [];
     this.ids = ids;
@@ -102,6 +105,14 @@ export class FaultRegion {
   /** The last lines that this region's nodes have logged. */
   get logTail(): string {
     return readFileSync(join(this.folder, 'log'), 'utf8').split('\n').slice(-40).join('\n');
+  }
+
+  async #seesUp(ids: readonly string[]): Promise<boolean> {
+    const reply = await fetch(`http://${this.addressOf()}/cluster`, {
+      headers: { accept: 'application/json' },
+    });
+    const { members } = responseTable['GET /cluster'].parse(await reply.json());
+    return ids.every((id) => members.some((member) => member.id === id && member.up));
   }
 
   #spawn(id: string, options: readonly string[]): void {
