@@ -201,6 +201,14 @@ export const regionMutations: readonly Mutation[] = [
     tests: ['src/replica/regions/region-peers.test.ts'],
   },
   {
+    name: 'region-list-follows-live-nodes',
+    guarantee: "a node that is cut off from another region does not undo updates of that region's node list",
+    file: 'src/replica/regions/region-peers.ts',
+    find: ' || !this.#isCachedRecordCurrent(regionState)',
+    replace: '',
+    tests: ['src/replica/regions/region-changes.test.ts'],
+  },
+  {
     name: 'region-lag-counts-clocks',
     guarantee: 'no keys move to a region whose clocks keep it from accepting the latest writes',
     file: 'src/replica/regions/region-anti-entropy.ts',

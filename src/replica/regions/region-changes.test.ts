@@ -86,3 +86,28 @@ test('a node cannot join with an id of the other region', () =>
       message: 'e1 is a node of the region eu: choose another id',
     });
   }));
+
+for (const isLinkCutToo of [false, true]) {
+  const situation = isLinkCutToo ? ', even once its peers are cut off too' : '';
+  test(`a node that is cut off from the other region does not restore that region's former node list${situation}`, () =>
+    withTwoRegions({ partitions: 4 }, async (regions) => {
+      const { eu, us, until, world } = regions;
+      await regions.join();
+      const joining = { id: 'e4' as NodeId, weight: 1, zone: '', address: '', clients: '', disk: '' };
+      const euIds = [...eu.nodes.map(({ id }) => id), joining.id];
+      const usIds = us.nodes.map(({ id }) => id);
+      const { members } = first(us);
+      const listedIds = (): readonly NodeId[] | undefined =>
+        members.regions.regions?.others[0]?.nodes.map(({ id }) => id);
+      eu.network.partition(euIds, usIds.slice(-1));
+      eu.start(eu.addJoinedMember(joining, await first(eu).members.join([joining])));
+      await until(() => listedIds()?.includes(joining.id) === true);
+      await world.sleep(10 * second);
+      if (isLinkCutToo) eu.network.partition(euIds, usIds);
+      await world.sleep(10 * second);
+      const { version } = members.record;
+      await world.sleep(10 * second);
+      assert.equal(members.record.version, version, 'the cluster record no longer changes');
+      assert.deepEqual(listedIds(), euIds);
+    }));
+}

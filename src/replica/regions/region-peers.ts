@@ -367,8 +367,10 @@ export class RegionPeers {
     if (removingRegion !== undefined) return (current) => markRegionRemoved(current, removingRegion);
     if (record.next !== undefined) return undefined;
     const { regions } = record;
-    const changedRegion = this.#regionStates.find(({ region, record: remoteRecord }) => {
-      if (remoteRecord === undefined) return false;
+    const changedRegion = this.#regionStates.find((regionState) => {
+      const { region, record: remoteRecord } = regionState;
+      // A member that is cut off from the region may have an outdated record. It would undo each update of its peers, without end.
+      if (remoteRecord === undefined || !this.#isCachedRecordCurrent(regionState)) return false;
       const hasNewId = region.id === undefined && regionIdField(record, remoteRecord).id !== undefined;
       return hasNewId || JSON.stringify(listRegionNodes(remoteRecord)) !== JSON.stringify(region.nodes);
     });
@@ -380,6 +382,14 @@ export class RegionPeers {
         : region,
     );
     return (current) => withRegions(current, { ...regions, others });
+  }
+
+  /** Whether a live node of a region reports the version of the cluster record that this node has fetched from that region. */
+  #isCachedRecordCurrent(regionState: RegionState): boolean {
+    return [...this.#regionByNode].some(
+      ([id, state]) =>
+        state === regionState && this.isUp(id) && this.statusOf(id)?.epoch === regionState.record?.version,
+    );
   }
 
   /** Called at each heartbeat, with this node's replication lag. */
