@@ -6,6 +6,7 @@ import { describe, test } from 'node:test';
 import type { NodeId } from '../../core/config.ts';
 import { linkRegions } from '../../sim/region-clusters.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
+import type { SimNode } from '../../sim/sim-node.ts';
 import { bytes, keyOf, someValue, readText } from '../../../test/support/replica/sim-harness.ts';
 import { areInSync, first, withTwoRegions, second, writeAll } from '../../../test/support/sim/two-regions.ts';
 
@@ -87,27 +88,63 @@ test('a node cannot join with an id of the other region', () =>
     });
   }));
 
-for (const isLinkCutToo of [false, true]) {
-  const situation = isLinkCutToo ? ', even once its peers are cut off too' : '';
-  test(`a node that is cut off from the other region does not restore that region's former node list${situation}`, () =>
+describe("a region's list of the other region's nodes", () => {
+  const idsOf = (names: string): readonly NodeId[] => names.split(' ') as NodeId[];
+  const euIds = idsOf('e1 e2 e3 e4');
+  const listedIds = (cluster: SimCluster): readonly NodeId[] | undefined =>
+    first(cluster).members.regions.regions?.others[0]?.nodes.map(({ id }) => id);
+  const addNode = async (cluster: SimCluster, id: string): Promise<SimNode> => {
+    const joining = { id: id as NodeId, weight: 1, zone: '', address: '', clients: '', disk: '' };
+    const node = cluster.addJoinedMember(joining, await first(cluster).members.join([joining]));
+    cluster.start(node);
+    return node;
+  };
+  const faults: Readonly<Record<string, (network: SimCluster['network']) => void>> = {
+    'is cut off from that region': (network) => network.partition(euIds, idsOf('u3')),
+    'reaches only a lagging node of that region': (network) =>
+      network.partition(idsOf('e1 e2 e4'), idsOf('e3 u3')),
+    'gets late replies from that region': (network) => {
+      const u3 = 'u3' as NodeId;
+      const delay = { delayMicrosMin: 1.1 * second, delayMicrosMax: 1.2 * second };
+      for (const id of euIds) {
+        network.setLink(id, u3, { ...network.getLinkConditions(id, u3), ...delay });
+        network.setLink(u3, id, { ...network.getLinkConditions(u3, id), ...delay });
+      }
+    },
+  };
+
+  for (const [name, inject] of Object.entries(faults)) {
+    test(`is not reverted by a member that ${name}`, () =>
+      withTwoRegions({ partitions: 4 }, async (regions) => {
+        const { eu, us, world } = regions;
+        await regions.join();
+        inject(eu.network);
+        await world.sleep(3 * second);
+        const { version } = first(us).members.record;
+        await addNode(eu, 'e4');
+        await world.sleep(30 * second);
+        assert.equal(first(us).members.record.version, version + 1, 'the cluster record changes once');
+        assert.deepEqual(listedIds(us), euIds);
+      }));
+  }
+
+  test('is updated after a rebalance, even if the link has failed meanwhile', () =>
     withTwoRegions({ partitions: 4 }, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
-      const joining = { id: 'e4' as NodeId, weight: 1, zone: '', address: '', clients: '', disk: '' };
-      const euIds = [...eu.nodes.map(({ id }) => id), joining.id];
-      const usIds = us.nodes.map(({ id }) => id);
+      const u4 = await addNode(us, 'u4');
+      await until(() => us.isConnected);
+      await world.sleep(3 * second);
       const { members } = first(us);
-      const listedIds = (): readonly NodeId[] | undefined =>
-        members.regions.regions?.others[0]?.nodes.map(({ id }) => id);
-      eu.network.partition(euIds, usIds.slice(-1));
-      eu.start(eu.addJoinedMember(joining, await first(eu).members.join([joining])));
-      await until(() => listedIds()?.includes(joining.id) === true);
+      await members.apply({ version: members.record.version, acceptLoss: false });
+      u4.crash({ kind: 'killed', unsynced: 'lose' });
+      await addNode(eu, 'e4');
       await world.sleep(10 * second);
-      if (isLinkCutToo) eu.network.partition(euIds, usIds);
+      assert.deepEqual(listedIds(us), idsOf('e1 e2 e3'), 'the rebalance defers the update');
+      eu.network.partition(euIds, idsOf('u1 u2 u3 u4'));
       await world.sleep(10 * second);
-      const { version } = members.record;
-      await world.sleep(10 * second);
-      assert.equal(members.record.version, version, 'the cluster record no longer changes');
-      assert.deepEqual(listedIds(), euIds);
+      us.start(u4);
+      await until(() => listedIds(us)?.length === euIds.length);
+      assert.deepEqual(listedIds(us), euIds);
     }));
-}
+});

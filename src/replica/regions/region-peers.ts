@@ -14,6 +14,7 @@ import type { NodeConfig, NodeId } from '../../core/config.ts';
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import type { HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import {
+  hasVoterMajority,
   markRegionRemoved,
   withRegions,
   toPlacement,
@@ -91,6 +92,8 @@ interface RegionState {
   record?: ClusterRecord;
   activeRegion?: ActiveRegion;
   isFetchingRecord?: boolean;
+  /** The version of the region's cluster record that each of its nodes has reported since `region.nodes` last changed. */
+  readonly reportedVersions: Map<NodeId, number>;
   /**
    * The version of the other region's cluster record that removed this node's region. Set once the other region has rejected this node as
    * unknown.
@@ -288,9 +291,11 @@ export class RegionPeers {
       const regionState = previousStates.find(({ region: { id = region.id, founding: foundingId } }) => {
         return foundingId === region.founding && id === region.id;
       });
+      const hasSameNodes = JSON.stringify(regionState?.region.nodes) === JSON.stringify(region.nodes);
+      const reportedVersions = new Map(hasSameNodes ? regionState?.reportedVersions : []);
       // If a request for the region's cluster record is in flight, its reply clears `isFetchingRecord` only in the old object. So clear it in the
       // copy.
-      return { ...regionState, region, isFetchingRecord: false };
+      return { ...regionState, region, reportedVersions, isFetchingRecord: false };
     });
     this.#regionByNode.clear();
     for (const regionState of this.#regionStates) {
@@ -367,10 +372,11 @@ export class RegionPeers {
     if (removingRegion !== undefined) return (current) => markRegionRemoved(current, removingRegion);
     if (record.next !== undefined) return undefined;
     const { regions } = record;
-    const changedRegion = this.#regionStates.find((regionState) => {
-      const { region, record: remoteRecord } = regionState;
-      // A member that is cut off from the region may have an outdated record. It would undo each update of its peers, without end.
-      if (remoteRecord === undefined || !this.#isCachedRecordCurrent(regionState)) return false;
+    const changedRegion = this.#regionStates.find(({ region, record: remoteRecord, reportedVersions }) => {
+      if (remoteRecord === undefined) return false;
+      // A member with a bad link to the region may have an outdated record. It must not undo the updates of its peers.
+      if (!hasVoterMajority(remoteRecord, (id) => reportedVersions.get(id) === remoteRecord.version))
+        return false;
       const hasNewId = region.id === undefined && regionIdField(record, remoteRecord).id !== undefined;
       return hasNewId || JSON.stringify(listRegionNodes(remoteRecord)) !== JSON.stringify(region.nodes);
     });
@@ -382,14 +388,6 @@ export class RegionPeers {
         : region,
     );
     return (current) => withRegions(current, { ...regions, others });
-  }
-
-  /** Whether a live node of a region reports the version of the cluster record that this node has fetched from that region. */
-  #isCachedRecordCurrent(regionState: RegionState): boolean {
-    return [...this.#regionByNode].some(
-      ([id, state]) =>
-        state === regionState && this.isUp(id) && this.statusOf(id)?.epoch === regionState.record?.version,
-    );
   }
 
   /** Called at each heartbeat, with this node's replication lag. */
@@ -411,6 +409,7 @@ export class RegionPeers {
     if (regionState === undefined || status === undefined) return;
     this.#health.onStatus(peer, status);
     this.#clockOffsetsMs.set(peer, status.wallMs - this.#options.clock.monotonicNow());
+    regionState.reportedVersions.set(peer, status.epoch);
     if (status.epoch !== regionState.record?.version) void this.#fetchRecord(peer, regionState);
   }
 
