@@ -204,8 +204,8 @@ export const regionMutations: readonly Mutation[] = [
     name: 'region-list-needs-a-majority',
     guarantee: "a lagging node of another region does not revert that region's node list",
     file: 'src/replica/regions/region-peers.ts',
-    find: '!hasVoterMajority(remoteRecord, (id) => reportedVersions.get(id) === remoteRecord.version)',
-    replace: '![...reportedVersions.values()].includes(remoteRecord.version)',
+    find: 'hasVoterMajority(record, hasReported)',
+    replace: 'record.members.some(({ id }) => hasReported(id))',
     tests: ['src/replica/regions/region-changes.test.ts'],
   },
   {
@@ -214,6 +214,14 @@ export const regionMutations: readonly Mutation[] = [
     file: 'src/replica/regions/region-peers.ts',
     find: 'new Map(hasSameNodes ? regionState?.reportedVersions : [])',
     replace: 'new Map(regionState?.reportedVersions)',
+    tests: ['src/replica/regions/region-changes.test.ts'],
+  },
+  {
+    name: 'region-list-gains-live-nodes',
+    guarantee: 'a region learns the new nodes of another region that has no majority',
+    file: 'src/replica/regions/region-peers.ts',
+    find: 'hasReported(id) && !isListed(id)',
+    replace: 'false',
     tests: ['src/replica/regions/region-changes.test.ts'],
   },
   {

@@ -128,6 +128,19 @@ describe("a region's list of the other region's nodes", () => {
       }));
   }
 
+  test('gains a node that reports itself while its region has no majority', () =>
+    withTwoRegions({ partitions: 4 }, async (regions) => {
+      const { eu, us, until, world } = regions;
+      await regions.join();
+      eu.network.partition(euIds, idsOf('u1 u2 u3'));
+      await addNode(eu, 'e4');
+      await world.sleep(10 * second);
+      for (const node of eu.nodes.slice(0, 2)) node.crash({ kind: 'killed', unsynced: 'lose' });
+      eu.network.heal();
+      await until(() => listedIds(us)?.length === euIds.length);
+      assert.deepEqual(listedIds(us), euIds);
+    }));
+
   test('is updated after a rebalance, even if the link has failed meanwhile', () =>
     withTwoRegions({ partitions: 4 }, async (regions) => {
       const { eu, us, until, world } = regions;
