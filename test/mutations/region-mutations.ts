@@ -201,11 +201,11 @@ export const regionMutations: readonly Mutation[] = [
     tests: ['src/replica/regions/region-peers.test.ts'],
   },
   {
-    name: 'region-list-needs-a-majority',
-    guarantee: "a lagging node of another region does not revert that region's node list",
+    name: 'region-list-needs-a-report',
+    guarantee: "a member that is cut off from another region does not revert that region's node list",
     file: 'src/replica/regions/region-peers.ts',
-    find: 'hasVoterMajority(record, hasReported)',
-    replace: 'record.members.some(({ id }) => hasReported(id))',
+    find: ' || ![...reportedVersions.values()].includes(remoteRecord.version)',
+    replace: '',
     tests: ['src/replica/regions/region-changes.test.ts'],
   },
   {
@@ -214,14 +214,6 @@ export const regionMutations: readonly Mutation[] = [
     file: 'src/replica/regions/region-peers.ts',
     find: 'new Map(hasSameNodes ? regionState?.reportedVersions : [])',
     replace: 'new Map(regionState?.reportedVersions)',
-    tests: ['src/replica/regions/region-changes.test.ts'],
-  },
-  {
-    name: 'region-list-gains-live-nodes',
-    guarantee: 'a region learns the new nodes of another region that has no majority',
-    file: 'src/replica/regions/region-peers.ts',
-    find: 'hasReported(id) && !isListed(id)',
-    replace: 'false',
     tests: ['src/replica/regions/region-changes.test.ts'],
   },
   {

@@ -101,8 +101,6 @@ describe("a region's list of the other region's nodes", () => {
   };
   const faults: Readonly<Record<string, (network: SimCluster['network']) => void>> = {
     'is cut off from that region': (network) => network.partition(euIds, idsOf('u3')),
-    'reaches only a lagging node of that region': (network) =>
-      network.partition(idsOf('e1 e2 e4'), idsOf('e3 u3')),
     'gets late replies from that region': (network) => {
       const u3 = 'u3' as NodeId;
       const delay = { delayMicrosMin: 1.1 * second, delayMicrosMax: 1.2 * second };

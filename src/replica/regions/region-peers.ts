@@ -14,7 +14,6 @@ import type { NodeConfig, NodeId } from '../../core/config.ts';
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import type { HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import {
-  hasVoterMajority,
   markRegionRemoved,
   withRegions,
   toPlacement,
@@ -372,9 +371,10 @@ export class RegionPeers {
     if (removingRegion !== undefined) return (current) => markRegionRemoved(current, removingRegion);
     if (record.next !== undefined) return undefined;
     const { regions } = record;
-    const changedRegion = this.#regionStates.find((regionState) => {
-      const { region, record: remoteRecord } = regionState;
-      if (remoteRecord === undefined || !isRecordConfirmed(remoteRecord, regionState)) return false;
+    const changedRegion = this.#regionStates.find(({ region, record: remoteRecord, reportedVersions }) => {
+      // A member with a bad link to the region may have an outdated record. It must not undo the updates of its peers.
+      if (remoteRecord === undefined || ![...reportedVersions.values()].includes(remoteRecord.version))
+        return false;
       const hasNewId = region.id === undefined && regionIdField(record, remoteRecord).id !== undefined;
       return hasNewId || JSON.stringify(listRegionNodes(remoteRecord)) !== JSON.stringify(region.nodes);
     });
@@ -614,19 +614,6 @@ export function regionIdField(
   { id }: Pick<RemoteRegion, 'id'>,
 ): Pick<RemoteRegion, 'id'> {
   return id === undefined || level < featureLevels.clusterIds ? {} : { id };
-}
-
-/**
- * Whether a region's fetched record is recent enough to replace the list of its nodes. A member with a bad link to that region may have an
- * outdated record, and must not undo the updates of its peers. So a majority must have reported the record's version, or else a node that
- * the list lacks: the regions could otherwise lose each other while one has no majority.
- */
-function isRecordConfirmed(record: ClusterRecord, { region, reportedVersions }: RegionState): boolean {
-  const hasReported = (id: NodeId): boolean => reportedVersions.get(id) === record.version;
-  const isListed = (id: NodeId): boolean => region.nodes.some((node) => node.id === id);
-  return (
-    hasVoterMajority(record, hasReported) || record.members.some(({ id }) => hasReported(id) && !isListed(id))
-  );
 }
 
 function isAcceptedFromRegion(request: Request): request is RequestWith<'any-region'> {
