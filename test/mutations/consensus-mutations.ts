@@ -326,6 +326,14 @@ export const consensusMutations: readonly Mutation[] = [
     tests: [scenario],
   },
   {
+    name: 'no-op-is-confirmed-in-its-epoch',
+    guarantee: 'an update that changes nothing sees the latest write to a key that has just joined a group',
+    file: 'src/replica/consensus/confirm-no-op.ts',
+    find: ' || options.nodeContext.rpc.isStopped',
+    replace: '',
+    tests: ['src/replica/groups/late-epoch.test.ts'],
+  },
+  {
     name: 'next-claims-refuse-claims',
     guarantee: 'no other proposer gets the dots right after a consensus version',
     file: 'src/core/consensus/acceptor.ts',

@@ -34,7 +34,8 @@ export async function confirmNoOp(
   for (let pass = 1; pass <= passesMax; pass++) {
     const bases = proposal.roundRecords.map(({ roundRecord }) => roundRecord);
     const chosen = await readPass(bases, options);
-    if (chosen === undefined) break;
+    // A read outlives a change of the cluster record. The keys may then be stored in other records, such as those of a new key group.
+    if (chosen === undefined || options.nodeContext.rpc.isStopped) break;
     if (chosen.every((base, index) => base === bases[index])) {
       if (bases.length === 1 || pass > 1) return settle(proposal, bases);
     } else if (pass < passesMax) {
