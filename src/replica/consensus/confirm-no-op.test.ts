@@ -28,6 +28,7 @@ const cases: readonly (readonly [
 const nodeContext = {
   clock: { wallNow: () => 0 },
   pages: { pagesOf: () => undefined },
+  rpc: { isStopped: false },
 } as unknown as NodeContext;
 
 function createVersion(digit: string): StoredRecord {
