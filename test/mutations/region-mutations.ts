@@ -217,6 +217,14 @@ export const regionMutations: readonly Mutation[] = [
     tests: ['src/replica/regions/region-changes.test.ts'],
   },
   {
+    name: 'region-record-counts-as-a-report',
+    guarantee: "a region learns of another region's new nodes over a link that is too slow for heartbeats",
+    file: 'src/replica/regions/region-peers.ts',
+    find: 'currentState.reportedVersions.set(peer, remoteRecord.version);',
+    replace: '',
+    tests: ['src/replica/regions/region-changes.test.ts'],
+  },
+  {
     name: 'region-lag-counts-clocks',
     guarantee: 'no keys move to a region whose clocks keep it from accepting the latest writes',
     file: 'src/replica/regions/region-anti-entropy.ts',

@@ -99,16 +99,23 @@ describe("a region's list of the other region's nodes", () => {
     cluster.start(node);
     return node;
   };
-  const faults: Readonly<Record<string, (network: SimCluster['network']) => void>> = {
-    'is cut off from that region': (network) => network.partition(euIds, idsOf('u3')),
-    'gets late replies from that region': (network) => {
-      const u3 = 'u3' as NodeId;
-      const delay = { delayMicrosMin: 1.1 * second, delayMicrosMax: 1.2 * second };
-      for (const id of euIds) {
-        network.setLink(id, u3, { ...network.getLinkConditions(id, u3), ...delay });
-        network.setLink(u3, id, { ...network.getLinkConditions(u3, id), ...delay });
+  type Network = SimCluster['network'];
+  const delayLinksToEu = (network: Network, usIds: readonly NodeId[], oneWayMicros: number): void => {
+    const delay = { delayMicrosMin: oneWayMicros, delayMicrosMax: oneWayMicros + second / 20 };
+    for (const euId of euIds) {
+      for (const usId of usIds) {
+        network.setLink(euId, usId, { ...network.getLinkConditions(euId, usId), ...delay });
+        network.setLink(usId, euId, { ...network.getLinkConditions(usId, euId), ...delay });
       }
-    },
+    }
+  };
+  /** The round trip is too long for a heartbeat, but not for a request. */
+  const lateHeartbeatMicros = 0.875 * second;
+  const faults: Readonly<Record<string, (network: Network) => void>> = {
+    'is cut off from that region': (network) => network.partition(euIds, idsOf('u3')),
+    'gets late replies from that region': (network) => delayLinksToEu(network, idsOf('u3'), 1.1 * second),
+    'has a link that is too slow only for heartbeats': (network) =>
+      delayLinksToEu(network, idsOf('u3'), lateHeartbeatMicros),
   };
 
   for (const [name, inject] of Object.entries(faults)) {
@@ -125,6 +132,17 @@ describe("a region's list of the other region's nodes", () => {
         assert.deepEqual(listedIds(us), euIds);
       }));
   }
+
+  test('is updated while all heartbeats between the regions time out', () =>
+    withTwoRegions({ partitions: 4 }, async (regions) => {
+      const { eu, us, until, world } = regions;
+      await regions.join();
+      delayLinksToEu(eu.network, idsOf('u1 u2 u3'), lateHeartbeatMicros);
+      await world.sleep(10 * second);
+      await addNode(eu, 'e4');
+      await until(() => listedIds(us)?.length === euIds.length);
+      assert.deepEqual(listedIds(us), euIds);
+    }));
 
   test('gains a node that reports itself while its region has no majority', () =>
     withTwoRegions({ partitions: 4 }, async (regions) => {

@@ -541,6 +541,8 @@ export class RegionPeers {
     const currentState = this.#regionByNode.get(peer);
     if (currentState === undefined) return;
     currentState.record = remoteRecord;
+    // On a slow link, this reply can be the only report, because heartbeats time out sooner.
+    currentState.reportedVersions.set(peer, remoteRecord.version);
     this.#updateReplication(currentState);
     this.#updateProbeTargets();
   }
