@@ -9,6 +9,9 @@ import { Program } from '../../clients/site.ts';
 import { applicationHost, enterApplicationMachine } from '../../e2e/runbooks/migration-guide.ts';
 import { eventually } from '../../support/wait.ts';
 
+/** The default of systemd. */
+const stopTimeoutMs = 90_000;
+
 interface Page {
   readonly text: string;
   /** The cookies that the response sets, as a `Cookie` header. */
@@ -30,9 +33,16 @@ export abstract class MovedApplication {
   /** Rejects unless the effects of all visits so far are intact. */
   abstract check(): Promise<void>;
 
+  /** Stops the application as a service manager does: with SIGTERM, and with SIGKILL if its shutdown hangs. */
   async stop(): Promise<void> {
-    assert.ok(this.#server?.child.kill('SIGTERM') === true, this.#server?.log ?? 'not started');
-    await once(this.#server.child, 'exit');
+    const { child, log } = this.#server ?? assert.fail('not started');
+    assert.ok(child.kill('SIGTERM'), log);
+    const timer = setTimeout(() => {
+      console.log(`${this.constructor.name} ignored SIGTERM, and was killed`);
+      child.kill('SIGKILL');
+    }, stopTimeoutMs);
+    await once(child, 'exit');
+    clearTimeout(timer);
   }
 
   protected async serve(command: CommandLine, readyPath: string): Promise<void> {
