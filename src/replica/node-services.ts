@@ -45,13 +45,13 @@ export function createNodeServices(
   const { identity, store, random, checksum, members } = options;
   const { clock, nodeClock, observer, liveness, master, epochState, membership, pipeline, status } =
     dependencies;
-  const { health, suspicion, heartbeat } = liveness;
+  const { health, suspicion, lag, heartbeat } = liveness;
   const { earlierReleaseIds } = options.lineage;
   options.lineage.droppedNodes.watchPeers(liveness.isUp);
   const inFlightWrites = new InFlightWrites();
   const serving = createServingGate(dependencies);
   const { messages, keyWatch } = createMessaging(options, {
-    ...{ clock, observer, nodeClock, health, suspicion },
+    ...{ clock, observer, nodeClock, health, suspicion, lag },
     peers: () => listPeers(epochState().config),
     replicasOf: (token) => pipeline().coordinator.replicaSetOf(token).replicaIds,
   });

@@ -30,6 +30,14 @@ export const limpingMutations: readonly Mutation[] = [
     tests,
   },
   {
+    name: 'limping-holds-up-no-publisher',
+    guarantee: 'publishers do not wait for a throttled node',
+    file: 'src/replica/pubsub/node-messaging.ts',
+    find: ' || lag.isLaggingFromThrottling(id)',
+    replace: '',
+    tests: ['src/replica/pubsub/message-exchange.test.ts'],
+  },
+  {
     name: 'limping-probation-doubles',
     guarantee: 'each relapse doubles the probation',
     file: 'src/replica/master/limp-watchdog.ts',

@@ -6,6 +6,7 @@ import { withSimCluster, second, type SimHarness } from '../../../test/support/r
 import { apply, join } from '../../../test/support/replica/membership-helpers.ts';
 import type { SubscriptionKind } from '../../protocol/pubsub-messages.ts';
 import { healthyLink } from '../../sim/network/link-conditions.ts';
+import { sicknesses } from '../../sim/scenarios/sicknesses.ts';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -114,4 +115,39 @@ test('a stalled node keeps no publisher waiting, and catches up in order', () =>
     scope.resume();
     await harness.world.sleep(2 * second);
     assert.deepEqual(heard, numbers(20));
+  }));
+
+test('a throttled node keeps no publisher waiting, misses no message, and is counted again once it recovers', async () => {
+  for (let phaseMs = 0; phaseMs < 500; phaseMs += 100) {
+    await withSimCluster({}, async (harness) => {
+      const { world, cluster } = harness;
+      const heard = listen(harness, 2, 'news');
+      await world.sleep(phaseMs * 1_000);
+      const throttling = sicknesses['limping-cpu'](
+        { world, cluster, sick: [harness.machine(2)] },
+        12 * second,
+      );
+      await world.sleep(5 * second);
+      for (let count = 1; count <= 30; count++) {
+        const ms = await harness.timeMs(() => publish(harness, 1, String(count)));
+        assert.ok(ms < 50, `phase ${phaseMs} ms: message ${count} took ${ms} ms`);
+        await world.sleep(0.2 * second);
+      }
+      await throttling;
+      await world.sleep(1.5 * second);
+      assert.equal(await publish(harness, 1, '31'), 1, `phase ${phaseMs} ms`);
+      assert.deepEqual(heard, numbers(31));
+    });
+  }
+});
+
+test('two pauses in a row do not keep a node from being counted', () =>
+  withSimCluster({}, async (harness) => {
+    const { world, cluster } = harness;
+    listen(harness, 2, 'news');
+    await sicknesses['limping-cpu']({ world, cluster, sick: [harness.machine(2)] }, second);
+    for (let count = 1; count <= 20; count++) {
+      assert.equal(await publish(harness, 1, String(count)), 1, `message ${count}`);
+      await world.sleep(0.1 * second);
+    }
   }));

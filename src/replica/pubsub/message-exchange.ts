@@ -70,7 +70,7 @@ export interface MessagesApi {
 /** A peer that supports pub/sub. */
 export interface MessagePeer {
   readonly id: NodeId;
-  /** True if the peer is up and is not suspected of being slow. Publishers wait for replies only from such peers. */
+  /** True if the peer is up, and is neither suspected of being slow nor lagging from throttling. Publishers wait for replies only from such peers. */
   readonly isResponsive: boolean;
   readonly isUp: boolean;
 }

@@ -7,6 +7,7 @@ import type { Observer } from '../../ports/observer.ts';
 import type { NodeOptions } from '../node-options.ts';
 import type { NodeClock } from '../peers/clock/node-clock.ts';
 import type { PeerHealth } from '../peers/liveness/peer-health.ts';
+import type { PeerLag } from '../peers/liveness/peer-lag.ts';
 import type { PeerSuspicion } from '../peers/liveness/peer-suspicion.ts';
 import { KeyWatch } from './key-watch.ts';
 import { MessageExchange, type MessagePeer } from './message-exchange.ts';
@@ -17,6 +18,7 @@ interface MessagingDependencies {
   readonly nodeClock: NodeClock;
   readonly health: PeerHealth;
   readonly suspicion: PeerSuspicion;
+  readonly lag: Pick<PeerLag, 'isLaggingFromThrottling'>;
   /** Returns the other current members of the cluster. */
   readonly peers: () => readonly NodeId[];
   readonly replicasOf: (token: Token) => readonly NodeId[];
@@ -24,7 +26,7 @@ interface MessagingDependencies {
 
 export function createMessaging(
   { config, identity, transport, store, serialStart = 0 }: NodeOptions,
-  { clock, observer, nodeClock, health, suspicion, peers, replicasOf }: MessagingDependencies,
+  { clock, observer, nodeClock, health, suspicion, lag, peers, replicasOf }: MessagingDependencies,
 ): { readonly messages: MessageExchange; readonly keyWatch: KeyWatch } {
   const commonOptions = {
     id: config.id,
@@ -38,7 +40,9 @@ export function createMessaging(
   const supportsPubSub = (peer: NodeId): boolean | undefined => health.statusOf(peer)?.supportsPubSub;
   const toMessagePeer = (id: NodeId): MessagePeer => {
     const isUp = health.isUp(id, clock.monotonicNow());
-    return { id, isUp, isResponsive: isUp && !suspicion.isSuspect(id) };
+    // Between its pauses, a throttled peer replies quickly, which clears the suspicion again and again.
+    const isSlow = suspicion.isSuspect(id) || lag.isLaggingFromThrottling(id);
+    return { id, isUp, isResponsive: isUp && !isSlow };
   };
   const messages = new MessageExchange({
     ...commonOptions,

@@ -1,6 +1,6 @@
 /**
  * Finds the peers whose round trips have been late for seconds, although their frames may keep arriving. The fault may be on either side, so
- * this is only evidence for a vote (`master/limp-vote.ts`). It does no I/O, and takes `nowMs` as an argument.
+ * this is only evidence, for a vote (`master/limp-vote.ts`) and for publishers. It does no I/O, and takes `nowMs` as an argument.
  *
  * Each late round trip is a strike, but at most one counts per heartbeat interval, by the time at which its request was sent. So the strikes
  * measure how long the trouble has lasted, whatever the rate of requests. A peer *lags* if it has more recent strikes than one pause of less
@@ -153,6 +153,11 @@ export class PeerLag {
 
   isLagging(peer: NodeId): boolean {
     return (this.#peers.get(peer)?.lateStrikes.length ?? 0) >= this.#strikesMin;
+  }
+
+  /** Whether the peer lags, and has last reported that it is throttled. Unlike the lag, this ends as soon as the pauses do. */
+  isLaggingFromThrottling(peer: NodeId): boolean {
+    return this.#peers.get(peer)?.isThrottled === true && this.isLagging(peer);
   }
 
   /** Whether the peer is far from lagging. One slow heartbeat is forgiven. */
