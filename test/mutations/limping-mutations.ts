@@ -32,8 +32,8 @@ export const limpingMutations: readonly Mutation[] = [
   {
     name: 'limping-holds-up-no-publisher',
     guarantee: 'publishers do not wait for a throttled node',
-    file: 'src/replica/pubsub/node-messaging.ts',
-    find: ' || lag.isLaggingFromThrottling(id)',
+    file: 'src/replica/pubsub/message-exchange.ts',
+    find: ' && !isTooSlow',
     replace: '',
     tests: ['src/replica/pubsub/message-exchange.test.ts'],
   },

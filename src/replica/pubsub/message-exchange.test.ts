@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withSimCluster, second, type SimHarness } from '../../../test/support/replica/sim-harness.ts';
+import { keyOf, withSimCluster, second, type SimHarness } from '../../../test/support/replica/sim-harness.ts';
 import { apply, join } from '../../../test/support/replica/membership-helpers.ts';
 import type { SubscriptionKind } from '../../protocol/pubsub-messages.ts';
 import { healthyLink } from '../../sim/network/link-conditions.ts';
-import { sicknesses } from '../../sim/scenarios/sicknesses.ts';
+import { InternalChannel } from './internal-channel.ts';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -117,37 +117,87 @@ test('a stalled node keeps no publisher waiting, and catches up in order', () =>
     assert.deepEqual(heard, numbers(20));
   }));
 
-test('a throttled node keeps no publisher waiting, misses no message, and is counted again once it recovers', async () => {
+/** Pauses n2 again and again, and calls `run` once its peers have had time to notice. */
+async function whileThrottled(
+  harness: SimHarness,
+  { pauseMs, runMs }: { readonly pauseMs: number; readonly runMs: number },
+  run: () => Promise<void>,
+): Promise<void> {
+  const { world } = harness;
+  const { scope } = harness.machine(2);
+  assert.ok(scope !== undefined);
+  const throttle = { isOn: true };
+  const pauses = (async () => {
+    while (throttle.isOn) {
+      scope.pause();
+      await world.sleep(pauseMs * 1_000);
+      scope.resume();
+      await world.sleep(runMs * 1_000);
+    }
+  })();
+  // Without reads, too few round trips are late for a lag.
+  const reads = (async () => {
+    for (let index = 0; throttle.isOn; index++) {
+      await harness.node(1).get({ key: keyOf(index) });
+      await world.sleep(0.02 * second);
+    }
+  })();
+  await world.sleep(8 * second);
+  await run().finally(() => (throttle.isOn = false));
+  await Promise.all([pauses, reads]);
+}
+
+test('a throttled node holds up a publisher for one timeout, misses no message, and is counted again once it recovers', async () => {
   for (let phaseMs = 0; phaseMs < 500; phaseMs += 100) {
     await withSimCluster({}, async (harness) => {
-      const { world, cluster } = harness;
+      const { world } = harness;
       const heard = listen(harness, 2, 'news');
       await world.sleep(phaseMs * 1_000);
-      const throttling = sicknesses['limping-cpu'](
-        { world, cluster, sick: [harness.machine(2)] },
-        12 * second,
-      );
-      await world.sleep(5 * second);
-      for (let count = 1; count <= 30; count++) {
-        const ms = await harness.timeMs(() => publish(harness, 1, String(count)));
-        assert.ok(ms < 50, `phase ${phaseMs} ms: message ${count} took ${ms} ms`);
-        await world.sleep(0.2 * second);
-      }
-      await throttling;
+      await whileThrottled(harness, { pauseMs: 450, runMs: 50 }, async () => {
+        let hasTimedOut = false;
+        for (let count = 1; count <= 30; count++) {
+          const ms = await harness.timeMs(() => publish(harness, 1, String(count)));
+          assert.ok(!hasTimedOut || ms < 50, `phase ${phaseMs} ms: message ${count} took ${ms} ms`);
+          hasTimedOut ||= ms >= 250;
+          await world.sleep(0.2 * second);
+        }
+      });
       await world.sleep(1.5 * second);
-      assert.equal(await publish(harness, 1, '31'), 1, `phase ${phaseMs} ms`);
-      assert.deepEqual(heard, numbers(31));
+      // If the last message timed out, only the reply to the next one shows the recovery.
+      await publish(harness, 1, '31');
+      await world.sleep(0.1 * second);
+      assert.equal(await publish(harness, 1, '32'), 1, `phase ${phaseMs} ms`);
+      assert.deepEqual(heard, numbers(32));
     });
   }
 });
 
-test('two pauses in a row do not keep a node from being counted', () =>
+test('a throttled node that replies within the timeout is always counted', () =>
   withSimCluster({}, async (harness) => {
-    const { world, cluster } = harness;
     listen(harness, 2, 'news');
-    await sicknesses['limping-cpu']({ world, cluster, sick: [harness.machine(2)] }, second);
-    for (let count = 1; count <= 20; count++) {
-      assert.equal(await publish(harness, 1, String(count)), 1, `message ${count}`);
-      await world.sleep(0.1 * second);
-    }
+    await whileThrottled(harness, { pauseMs: 230, runMs: 170 }, async () => {
+      for (let count = 1; count <= 40; count++) {
+        assert.equal(await publish(harness, 1, String(count)), 1, `message ${count}`);
+        await harness.world.sleep(0.13 * second);
+      }
+    });
+  }));
+
+test('internal messages still wait for a throttled node that has timed out', () =>
+  withSimCluster({}, async (harness) => {
+    const channel = new InternalChannel<null>('query');
+    listen(harness, 2, 'news');
+    channel.subscribe(harness.node(2).messages, () => true);
+    await whileThrottled(harness, { pauseMs: 300, runMs: 200 }, async () => {
+      let uncountedCount = 0;
+      for (let count = 1; count <= 40; count++) {
+        const [deliveries, answers] = await Promise.all([
+          publish(harness, 1, String(count)),
+          channel.publish(harness.node(1).messages, null),
+        ]);
+        if (deliveries === 0 && answers === 1) uncountedCount++;
+        await harness.world.sleep(0.13 * second);
+      }
+      assert.ok(uncountedCount >= 10, `only ${uncountedCount} internal messages outwaited a client's`);
+    });
   }));

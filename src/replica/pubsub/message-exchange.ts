@@ -70,8 +70,10 @@ export interface MessagesApi {
 /** A peer that supports pub/sub. */
 export interface MessagePeer {
   readonly id: NodeId;
-  /** True if the peer is up, and is neither suspected of being slow nor lagging from throttling. Publishers wait for replies only from such peers. */
+  /** True if the peer is up and is not suspected of being slow. Publishers wait for replies only from such peers. */
   readonly isResponsive: boolean;
+  /** True if the peer lags because it is repeatedly kept from running. */
+  readonly isThrottled: boolean;
   readonly isUp: boolean;
 }
 
@@ -83,6 +85,11 @@ interface OutboundStream {
   sequence: number;
   /** True if the latest request to the peer timed out. Publishers then do not wait for the peer. */
   isSilent: boolean;
+  /**
+   * True if a request has timed out while the peer was throttled. Such a peer replies quickly between its pauses, which clears `isSilent`
+   * and the suspicion. So clients' messages do not wait for it until the throttling ends. Internal ones do, since they need its answer.
+   */
+  hasTimedOutWhileThrottled: boolean;
   /** A bitmap of the channels for which the peer may have subscribers; undefined until the peer sends one on this connection. */
   filter: { readonly bits: Uint8Array; readonly sequence: number } | undefined;
   readonly filterUpdates: FilterUpdates;
@@ -164,7 +171,7 @@ export class MessageExchange implements MessagesApi {
         if (--pendingCount === 0) resolve(deliveryCount);
       };
       const bit = message.isInternal === true || this.#wasPaused() ? undefined : channelBit(message.channel);
-      for (const { id, isResponsive, isUp } of this.#peers()) {
+      for (const { id, isResponsive, isThrottled, isUp } of this.#peers()) {
         const outbound = this.#outboundStreams.get(id);
         if (outbound === undefined || recipients?.has(id) === false) continue;
         // Ignore the filter of a peer that is down, since it may be out of date.
@@ -175,9 +182,12 @@ export class MessageExchange implements MessagesApi {
           !hasFilterBit(outbound.filter.bits, bit)
         )
           continue;
-        const isAwaited = isResponsive && !outbound.isSilent;
+        outbound.hasTimedOutWhileThrottled &&= isThrottled;
+        const isTooSlow = outbound.hasTimedOutWhileThrottled && message.isInternal !== true;
+        const isAwaited = isResponsive && !outbound.isSilent && !isTooSlow;
         if (isAwaited) pendingCount++;
         this.#send(id, outbound, message, (count = 0) => {
+          if (isThrottled && outbound.isSilent) outbound.hasTimedOutWhileThrottled = true;
           deliveryCount += count;
           if (isAwaited) onReply();
         });
@@ -256,6 +266,7 @@ export class MessageExchange implements MessagesApi {
       streamId,
       sequence: this.#serialStart,
       isSilent: false,
+      hasTimedOutWhileThrottled: false,
       filter: undefined,
       filterUpdates,
     };

@@ -40,9 +40,8 @@ export function createMessaging(
   const supportsPubSub = (peer: NodeId): boolean | undefined => health.statusOf(peer)?.supportsPubSub;
   const toMessagePeer = (id: NodeId): MessagePeer => {
     const isUp = health.isUp(id, clock.monotonicNow());
-    // Between its pauses, a throttled peer replies quickly, which clears the suspicion again and again.
-    const isSlow = suspicion.isSuspect(id) || lag.isLaggingFromThrottling(id);
-    return { id, isUp, isResponsive: isUp && !isSlow };
+    const isThrottled = lag.isLaggingFromThrottling(id);
+    return { id, isUp, isResponsive: isUp && !suspicion.isSuspect(id), isThrottled };
   };
   const messages = new MessageExchange({
     ...commonOptions,
