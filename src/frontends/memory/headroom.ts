@@ -1,5 +1,5 @@
 /**
- * Refuses a burst of large requests as a container nears its memory limit. The budgets alone miss the work that outlasts a request,
+ * Refuses a burst of large requests as a small container nears its memory limit. The budgets alone miss the work that outlasts a request,
  * such as the rounds that resolve a transaction's intents, and the values that wait with them for the log.
  */
 
@@ -10,8 +10,6 @@ import { isMemoryScarce, slackBytes } from './write-budgets.ts';
 const usedShareMax = 0.8;
 /** After a refusal, no client counts as alone for this long. Otherwise a burst would get in one request at a time, at nearly the same rate. */
 const burstMs = 2_000;
-/** In a large container, a burst begins only above this size of pending requests, since garbage alone may keep it near its limit. */
-const largeContainerBurstBytes = 64 * 2 ** 20;
 
 export class Headroom {
   readonly #memory: ProcessMemory;
@@ -25,11 +23,9 @@ export class Headroom {
 
   /** Whether to refuse a connection that has `ownBytes` of the `totalBytes` of pending requests. Outside a burst, a lone client passes. */
   refuses(totalBytes: number, ownBytes: number, nowMs: number): boolean {
-    if (this.#memory.totalBytes === Infinity) return false;
+    if (!isMemoryScarce(this.#memory)) return false;
     const hasOthers = totalBytes - ownBytes > slackBytes;
-    const canBeginBurst =
-      hasOthers && (isMemoryScarce(this.#memory) || totalBytes > largeContainerBurstBytes);
-    if (!canBeginBurst && Math.abs(nowMs - this.#refusedAtMs) >= burstMs) return false;
+    if (!hasOthers && Math.abs(nowMs - this.#refusedAtMs) >= burstMs) return false;
     if (2 * totalBytes <= usedShareMax * this.#memory.totalBytes - this.#readResidentBytes()) return false;
     if (hasOthers) this.#refusedAtMs = nowMs;
     return true;
