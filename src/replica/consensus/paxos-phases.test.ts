@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 
 import { jointReplicaSet } from '../../core/ring/quorum.ts';
 import { defaultTiming, type NodeId } from '../../core/config.ts';
@@ -108,6 +111,18 @@ test('the prepare quorum intersects every plain write, and the accept quorum eve
   }
 });
 
+/** The context of a node that is no replica, with all replicas up. */
+function createProposerContext(clock: ManualClock, call: RemoteCalls['call']): NodeContext {
+  return {
+    clock,
+    config: { id: 'n9', quorum: { n: 3, r: 2, w: 2 }, timing: defaultTiming },
+    checksum: crc32,
+    siblingKeys: new SiblingKeys(),
+    rpc: { call, batch: atOnce },
+    isUp: () => true,
+  } as unknown as NodeContext;
+}
+
 test('a proposer resolves an intent first, even below a later plain version', async () => {
   const { key } = record;
   const intent = encodeIntent(
@@ -130,16 +145,8 @@ test('a proposer resolves an intent first, even below a later plain version', as
       }
     };
     const clock = new ManualClock();
-    const nodeContext = {
-      clock,
-      config: { id: 'n9', quorum: { n: 3, r: 2, w: 2 }, timing: defaultTiming },
-      checksum: crc32,
-      siblingKeys: new SiblingKeys(),
-      rpc: { call, batch: atOnce },
-      isUp: () => true,
-    } as unknown as NodeContext;
     const ended: StoredRecord[] = [];
-    const rounds = new PaxosPhases(nodeContext, (each) => {
+    const rounds = new PaxosPhases(createProposerContext(clock, call), (each) => {
       ended.push(each);
       return Promise.resolve('after');
     });
@@ -152,4 +159,38 @@ test('a proposer resolves an intent first, even below a later plain version', as
   assert.deepEqual(await claimed(intent, intent, intent), { held: 5, isIntent: false, ended: 1 });
   assert.deepEqual(await claimed(late, intent, intent), { held: 7, isIntent: false, ended: 1 });
   assert.deepEqual(await claimed(late, late, late), { held: 7, isIntent: false, ended: 0 });
+});
+
+test('a decided prepare does not keep its round in memory while a replica has yet to reply', async () => {
+  const clock = new ManualClock();
+  const lateReplies: (() => void)[] = [];
+  const call: RemoteCalls['call'] = (peers, _, __, onResult) => {
+    for (const peer of peers) {
+      const reply = (): void =>
+        onResult(peer, {
+          kind: 'claimed',
+          records: [undefined],
+          refusals: [],
+          tombstoneFloorsMs: [0],
+          nonAuthoritativeIndexes: new Set(),
+        });
+      if (peer === 'n3') lateReplies.push(reply);
+      else reply();
+    }
+  };
+  const phases = new PaxosPhases(createProposerContext(clock, call), () => Promise.resolve(undefined));
+  const runPrepare = async (): Promise<WeakRef<() => void>> => {
+    const onIntent = (): void => undefined;
+    const preparing = phases.prepare(record, jointReplicaSet(replicaIds), { onIntent });
+    clock.advance(1);
+    assert.notEqual(await preparing, undefined);
+    return new WeakRef(onIntent);
+  };
+  const roundCallback = await runPrepare();
+  await setImmediate();
+  setFlagsFromString('--expose-gc');
+  (runInNewContext('gc') as () => void)();
+  assert.equal(roundCallback.deref(), undefined);
+  assert.equal(lateReplies.length, 1);
+  for (const reply of lateReplies) reply();
 });

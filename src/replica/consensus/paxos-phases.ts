@@ -61,9 +61,15 @@ interface PendingPrepare {
   /** The tracing span of a request that is waiting for this prepare. */
   readonly span: Span | undefined;
   readonly replicaIds: readonly NodeId[];
-  /** Called once for each replica. `prepareResult` is undefined if the replica did not promise. */
-  readonly onReply: (replicaId: NodeId, prepareResult: PrepareResult | undefined, refusal?: Refusal) => void;
+  /**
+   * Called once for each replica. `prepareResult` is undefined if the replica did not promise.
+   *
+   * It is replaced once the prepare is decided. A slow replica's reply can wait in a long queue, and would keep the round's values in memory.
+   */
+  onReply: (replicaId: NodeId, prepareResult: PrepareResult | undefined, refusal?: Refusal) => void;
 }
+
+const ignoreReply = (): void => undefined;
 
 export interface AcceptRequest extends ProposedVersion {
   readonly replicaSet: ReplicaSet;
@@ -116,7 +122,6 @@ export class PaxosPhases {
     let cutoffMs = 0;
     return new Promise((resolve) => {
       const onReply = (replicaId: NodeId, promise: PrepareResult | undefined, refusal?: Refusal): void => {
-        if (readableTally.isDecided() && promiseTally.isDecided()) return;
         pendingReplicas.delete(replicaId);
         firstRefusal ??= refusal;
         if (firstRefusal !== undefined)
@@ -149,7 +154,8 @@ export class PaxosPhases {
         const weight = voteWeight(replicaSet, replicaId);
         promiseTally.add(weight, promise !== undefined);
         readableTally.add(weight, promise !== undefined && promise.isUnreadable !== true);
-        if (!readableTally.isMet() && !(readableTally.isDecided() && promiseTally.isDecided())) return;
+        if (!readableTally.isDecided() || !promiseTally.isDecided()) return;
+        pending.onReply = ignoreReply;
         // A replica with an outdated cutoff may return a deleted value after the other replicas have evicted its tombstone (C1).
         const isEvicted = newest !== undefined && cutoffMs > 0 && newest.wallMs <= cutoffMs;
         const base = isEvicted ? undefined : newest && toSingleValueRecord(newest, clock.wallNow(), checksum);
@@ -164,14 +170,13 @@ export class PaxosPhases {
         if (!readableTally.isMet() && !promiseTally.isMet()) resolve(undefined);
         else resolve(newestIntent === undefined ? prepareResult : this.#resolveBase(prepareResult, onIntent));
       };
-      if (
-        this.#queuedPrepares.push({
-          record: ballotRecord,
-          replicaIds: replicaSet.replicaIds,
-          span,
-          onReply,
-        }) === 1
-      )
+      const pending: PendingPrepare = {
+        record: ballotRecord,
+        replicaIds: replicaSet.replicaIds,
+        span,
+        onReply,
+      };
+      if (this.#queuedPrepares.push(pending) === 1)
         clock.setImmediate(() => this.nodeContext.rpc.batch(() => this.#sendPrepares()));
     });
   }
