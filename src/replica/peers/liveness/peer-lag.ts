@@ -155,7 +155,7 @@ export class PeerLag {
     return (this.#peers.get(peer)?.lateStrikes.length ?? 0) >= this.#strikesMin;
   }
 
-  /** Whether the peer lags, and has last reported that it is throttled. Unlike the lag, this ends as soon as the pauses do. */
+  /** Whether the peer lags, and has last reported that it is throttled. Unlike the lag, this ends soon after the pauses do. */
   isLaggingFromThrottling(peer: NodeId): boolean {
     return this.#peers.get(peer)?.isThrottled === true && this.isLagging(peer);
   }
