@@ -18,10 +18,14 @@ import { findProcesses } from '../../src/server/local-cluster/local-cluster.ts';
 import { budgets, syncsPerPut, type CostBudget } from './costs/cost-budgets.ts';
 import { CountedClient } from './costs/counted-client.ts';
 
-/** Operations before counting, until code is compiled and keys are there, and those that are counted. */
+/** Operations before counting, until code is compiled and keys are there. */
 const warmUpOperations = 512;
-const countedOperations = 256;
-const countingRounds = 3;
+/**
+ * A major garbage collection can wake a node's event loop a thousand times, and the three nodes collect at about the same time. So a sample
+ * of a pipeline has as many round trips as any other sample, and there are more samples than nodes.
+ */
+const countedPackets = 256;
+const countingRounds = 5;
 const syncedPuts = 100;
 /** Startup defers some work, so the quietest of these windows shows the steady background cost. */
 const idleWindows = 5;
@@ -62,12 +66,13 @@ describe('the cost of an operation on three nodes', { skip }, () => {
   }
 
   async function costOf(budget: CostBudget, warmUp: number): Promise<Counts> {
+    const countedOperations = countedPackets * budget.load.pipeline;
     let cost: Counts = { reads: Number.NaN, writes: Number.NaN };
     await withClient(budget, async (client) => {
       await client.send(warmUp / budget.load.pipeline);
       const startedMs = performance.now();
       const first = countSystemCalls(pids);
-      await client.send(countedOperations / budget.load.pipeline);
+      await client.send(countedPackets);
       const last = countSystemCalls(pids);
       const seconds = (performance.now() - startedMs) / 1_000;
       const ofAll = costBetween(first, last, countedOperations);
@@ -81,25 +86,21 @@ describe('the cost of an operation on three nodes', { skip }, () => {
     return cost;
   }
 
-  /** The minimum of a fixed number of samples: other processes make an operation more expensive, never cheaper. */
-  async function leastCostOf(budget: CostBudget): Promise<Counts> {
-    let least = await costOf(budget, warmUpOperations);
-    for (let round = 1; round < countingRounds; round++) {
-      const next = await costOf(budget, 0);
-      least = {
-        reads: Math.min(least.reads, next.reads),
-        writes: Math.min(least.writes, next.writes),
-      };
-    }
-    return least;
+  async function sampleCosts(budget: CostBudget): Promise<readonly Counts[]> {
+    const samples = [await costOf(budget, warmUpOperations)];
+    while (samples.length < countingRounds) samples.push(await costOf(budget, 0));
+    return samples;
   }
 
   for (const budget of budgets) {
     test(`${budget.load.title} keeps to its budget`, async (context) => {
-      const { reads, writes } = await leastCostOf(budget);
+      const samples = await sampleCosts(budget);
+      // Other processes and garbage collections make an operation more expensive, never cheaper.
+      const { reads, writes } = leastOf(samples);
       context.diagnostic(`${reads.toFixed(2)} reads, ${writes.toFixed(2)} writes`);
-      assert.ok(reads <= budget.readsMax, `${reads} reads; at most ${budget.readsMax} are allowed`);
-      assert.ok(writes <= budget.writesMax, `${writes} writes; at most ${budget.writesMax} are allowed`);
+      const sampled = `the samples are ${JSON.stringify(samples)}`;
+      assert.ok(reads <= budget.readsMax, `at most ${budget.readsMax} reads are allowed; ${sampled}`);
+      assert.ok(writes <= budget.writesMax, `at most ${budget.writesMax} writes are allowed; ${sampled}`);
     });
   }
 
@@ -135,7 +136,11 @@ async function idleRate(pids: readonly number[]): Promise<Counts> {
     const last = countSystemCalls(pids);
     rates.push(costBetween(first, last, (performance.now() - startedMs) / 1_000));
   }
-  const least = (field: keyof Counts): number => Math.min(...rates.map((rate) => rate[field]));
+  return leastOf(rates);
+}
+
+function leastOf(samples: readonly Counts[]): Counts {
+  const least = (field: keyof Counts): number => Math.min(...samples.map((sample) => sample[field]));
   return { reads: least('reads'), writes: least('writes') };
 }
 
