@@ -337,10 +337,10 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'raise-n-prepare-ends',
-    guarantee: 'a round on fewer replicas than its quorum ends, and frees the queue of its key',
+    guarantee: 'a round on fewer replicas than its quorum ends at once, and leaves no promise',
     file: 'src/replica/consensus/paxos-phases.ts',
     find: 'if (!promiseTally.canBeMet()) return Promise.resolve(undefined);',
     replace: '',
-    tests: ['src/replica/members/raising-n.test.ts'],
+    tests: ['src/replica/consensus/paxos-phases.test.ts'],
   },
 ];

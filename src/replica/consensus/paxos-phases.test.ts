@@ -161,6 +161,17 @@ test('a proposer resolves an intent first, even below a later plain version', as
   assert.deepEqual(await claimed(late, late, late), { held: 7, isIntent: false, ended: 0 });
 });
 
+test('a prepare on fewer replicas than its quorum ends without asking for a promise', async () => {
+  const clock = new ManualClock();
+  const askedPeers: NodeId[] = [];
+  const call: RemoteCalls['call'] = (peers) => void askedPeers.push(...peers);
+  const phases = new PaxosPhases(createProposerContext(clock, call), () => Promise.resolve(undefined));
+  const preparing = phases.prepare(record, jointReplicaSet(replicaIds.slice(0, 1)));
+  clock.advance(1);
+  assert.deepEqual(askedPeers, []);
+  assert.equal(await preparing, undefined);
+});
+
 test('a decided prepare does not keep its round in memory while a replica has yet to reply', async () => {
   const clock = new ManualClock();
   const lateReplies: (() => void)[] = [];
