@@ -12,7 +12,7 @@ import { SimulatedCrash } from '../sim/disk/disk-faults.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
 import type { UnsyncedPolicy } from '../sim/disk/sim-inode.ts';
 import { SimRandom } from '../sim/kernel/sim-random.ts';
-import { openTestStore, type TestOptions } from '../../test/support/storage/log-store-harness.ts';
+import { openTestStore, testClock, type TestOptions } from '../../test/support/storage/log-store-harness.ts';
 import type { LogStore } from './log-store.ts';
 import { keyText, createRecord } from '../../test/support/storage/store-contract-records.ts';
 
@@ -24,6 +24,8 @@ const options: TestOptions = {
   preallocatedBytes: 90,
   checkpointAfterBytes: 1_500,
   compactionDeadBytesMin: 0,
+  // The CPU throttle pauses maintenance after slow work. On a busy machine, the workload could then end before its first compaction.
+  clock: { ...testClock, monotonicNow: () => 0 },
 };
 
 /** Acknowledged writes, and all writes that were begun. */
