@@ -48,7 +48,7 @@ async function createProject(t: TestContext): Promise<Project> {
     return result;
   };
   const launchDev: Project['launchDev'] = async (...words) => {
-    // Keep `dev` off the first ports, where another test's node would take the port of a killed node.
+    // Keep `dev` off the first ports, where another test's `serve` would take the port of a killed node. It makes no port claim.
     const blockers = Array.from({ length: 10 }, (_, index) =>
       createServer()
         .on('error', () => undefined)

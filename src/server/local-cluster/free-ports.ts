@@ -5,7 +5,7 @@
  * outgoing connection can take a node's port while the node is down.
  *
  * Another process could still choose the same port before the node binds it, or while the node is down. Processes that name one folder in
- * `MINI_DYNAMO_PORT_CLAIMS`, as those of a test run do, never get the same random port.
+ * `MINI_DYNAMO_PORT_CLAIMS`, as those of a test run do, never get the same random port, or the same port for `dev`.
  */
 
 import { randomInt } from 'node:crypto';
@@ -40,12 +40,11 @@ export async function findFirstFreePort(min: number, max: number): Promise<numbe
 /** Finds the lowest `count` ports at or above `min` that can be bound now. */
 export async function findFreePortsFrom(min: number, count: number): Promise<readonly number[]> {
   const ports: number[] = [];
-  for (let port = min; ports.length < count; port++) {
-    const freePort = await findFirstFreePort(port, portMax);
-    if (freePort === undefined)
-      throw new Error(`found only ${ports.length} of ${count} free ports at or above ${min}`);
-    ports.push((port = freePort));
+  for (let port = min; port <= portMax && ports.length < count; port++) {
+    if (await claimRange(port, 1)) ports.push(port);
   }
+  if (ports.length < count)
+    throw new Error(`found only ${ports.length} of ${count} free ports at or above ${min}`);
   return ports;
 }
 
