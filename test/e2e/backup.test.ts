@@ -20,7 +20,7 @@ import { connect } from '../../src/client/client.ts';
 import { eachInParallel } from './load.ts';
 import { runCommand, startCommand, type CommandResult } from './run-command.ts';
 import { readCodeBlocks } from './runbooks/manual.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
+import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
 
 /** Between the writes of a client. */
 const pauseMs = 20;
@@ -31,10 +31,13 @@ let other: TemporaryCluster;
 const acknowledged = new Map<string, string>();
 
 before(async () => {
-  first = await TemporaryCluster.create({ nodes: 3 });
+  first = await TemporaryCluster.create({ nodes: 3, settings: { timing: patientTiming } });
   const ports = await findFreePorts(2);
   const nodes = ports.map((port, index) => ({ id: `other${index}`, addr: `127.0.0.1:${port}` }));
-  other = await TemporaryCluster.create({ nodes: 0, settings: { nodes, vnodes: 5, n: 2, r: 1 } });
+  other = await TemporaryCluster.create({
+    nodes: 0,
+    settings: { nodes, vnodes: 5, n: 2, r: 1, timing: patientTiming },
+  });
   await Promise.all([first.start(), other.start()]);
 });
 after(async () => {
@@ -72,7 +75,7 @@ const amountAtFirst = 100;
 /** Moves amounts between accounts through all nodes, each in one transaction. */
 async function moveAmounts(cluster: TemporaryCluster, isOver: () => boolean): Promise<void> {
   await eachInParallel(cluster.ids, 3, async (id) => {
-    const db = connect(`http://${formatAddress(cluster.node(id).address)}`);
+    const db = connect(`http://${formatAddress(cluster.node(id).address)}`, { timeoutMs: waitTimeoutMs });
     for (let from = 0; !isOver(); from++) {
       const keys = [accounts[from % 6] ?? '', accounts[(from * 5 + 2) % 6] ?? ''] as const;
       if (keys[0] === keys[1]) continue;
@@ -108,7 +111,7 @@ test('a backup under load has every write that was acknowledged before its start
       await sleep(pauseMs);
     }
   });
-  const db = connect(`http://${formatAddress(first.node('n1').address)}`);
+  const db = connect(`http://${formatAddress(first.node('n1').address)}`, { timeoutMs: waitTimeoutMs });
   for (const account of accounts) await db.put(account, amountAtFirst);
   const moving = moveAmounts(first, () => !isLoading);
   while (newest.size < 200) await sleep(pauseMs);
@@ -205,7 +208,12 @@ test('a backup is restored to the stopped nodes, but overwrites their data only 
 
 test('an export has one line per key, and imports as the same keys elsewhere', async () => {
   const { value, contentType } = encodeValue(new Hash(new Map([['name', 'Ada']])));
-  const asHash = { method: 'PUT', headers: { 'content-type': contentType }, body: value, timeoutMs: 10_000 };
+  const asHash = {
+    method: 'PUT',
+    headers: { 'content-type': contentType },
+    body: value,
+    timeoutMs: waitTimeoutMs,
+  };
   await requestNode(first.node('n1').address, { ...asHash, path: '/kv/export%2Fhash?ttl=3600000' });
   await put(first, 'export/text', 'hello');
   const file = join(first.folder, 'keys.jsonl');

@@ -12,6 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 
 import { connect, StoreError, unionOfSets } from '../../src/client/client.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 /** The prefix of keys that keep concurrent writes as siblings. The test must configure it in the nodes file. */
 export const siblingPrefix = 'cart/';
@@ -46,7 +47,10 @@ export class BusyClients {
   #lastUnknown = '';
 
   private constructor(ports: readonly number[], redis: readonly Redis[], { hasTransactions }: Features) {
-    this.#db = connect(ports.map((port) => `http://127.0.0.1:${port}`));
+    this.#db = connect(
+      ports.map((port) => `http://127.0.0.1:${port}`),
+      { timeoutMs: waitTimeoutMs },
+    );
     this.#redis = redis;
     const visits = new Count('visits');
     const isLocked = { http: false, redis: false };

@@ -20,7 +20,7 @@ import { waitUntil } from '../../src/program/wait-until.ts';
 import { hashPassword, hashToken } from '../../src/frontends/access/password-hash.ts';
 import { eventually, until } from '../support/wait.ts';
 import { serveArgs } from './serve-process.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
+import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
 import { mainPath, repositoryRoot, runCommand } from './run-command.ts';
 
 const host = '127.0.0.1';
@@ -38,6 +38,7 @@ describe('nodes that speak TLS with clients and with each other', () => {
     cluster = await TemporaryCluster.create({
       nodes: 3,
       settings: {
+        timing: patientTiming,
         peerTls: { ca: forPeers('ca.crt'), cert: forPeers('{id}.crt'), key: forPeers('{id}.key') },
         tls: { ca: fixture('ca.crt'), cert: 'node.crt', key: 'node.key' },
         users: { alice: { password, write: ['cart/'] }, ops: { token: hashToken('ops'), admin: true } },
@@ -45,7 +46,7 @@ describe('nodes that speak TLS with clients and with each other', () => {
     });
     await install('node');
     await cluster.launch();
-    // `launch` waits only until the nodes respond, and `waitForPeers` has no credentials.
+    // `launch` waits only until the nodes respond, and `start` has no credentials.
     await eventually(async () => {
       const { stdout } = await runCommand(['status', ...place()]);
       assert.equal(stdout.match(/^n\d +\S+ +yes +yes .* TLS +yes /gm)?.length, 3, stdout);
@@ -131,7 +132,14 @@ describe('nodes that speak TLS with clients and with each other', () => {
       redisOptions: { tls: { ca }, ...login },
       slotsRefreshTimeout: waitTimeoutMs,
     });
-    const socket = { host, port: portOf('n3'), tls: true, ca, reconnectStrategy: false } as const;
+    const socket = {
+      host,
+      port: portOf('n3'),
+      tls: true,
+      ca,
+      reconnectStrategy: false,
+      connectTimeout: waitTimeoutMs,
+    } as const;
     const second = await createClient({ socket, ...login }).connect();
     context.after(() => [first.disconnect(), many.disconnect(), second.destroy()]);
     assert.equal(await first.set('cart/2', 'pears'), 'OK');
@@ -158,7 +166,7 @@ describe('nodes that speak TLS with clients and with each other', () => {
   test('the client library trusts the CAs of its process', () => {
     const url = `https://alice:secret@${host}:${portOf('n2')}`;
     const program = `import { connect } from ${JSON.stringify(clientLibrary)};
-      console.log((await connect('${url}').get('cart/1', { as: 'text' })).value);`;
+      console.log((await connect('${url}', { timeoutMs: ${waitTimeoutMs} }).get('cart/1', { as: 'text' })).value);`;
     const env = { ...process.env, NODE_EXTRA_CA_CERTS: fixture('ca.crt') };
     const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', program], {
       env,
@@ -215,7 +223,10 @@ test(
       key: fixture('node.key'),
       clientCertificates: true,
     };
-    const cluster = await TemporaryCluster.create({ nodes: 1, settings: { n: 1, r: 1, w: 1, tls } });
+    const cluster = await TemporaryCluster.create({
+      nodes: 1,
+      settings: { n: 1, r: 1, w: 1, tls, timing: patientTiming },
+    });
     context.after(() => cluster.remove());
     await cluster.start();
     const got = await runCommand(['put', 'a', 'b', '--config', cluster.local.configPath]);

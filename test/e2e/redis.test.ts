@@ -221,13 +221,15 @@ describe('three nodes, asked by Redis clients', () => {
 
     // What was put with a type and a time to live keeps the type when only its expiry changes.
     const url = `http://${host}:${portOf('n2')}/kv/both%2Ftyped`;
-    await fetch(`${url}?ttl=60000`, {
+    const [ttlMs, putAtMs] = [3_600_000, Date.now()];
+    await fetch(`${url}?ttl=${ttlMs}`, {
       method: 'PUT',
       body: '{}',
       headers: { 'Content-Type': 'application/json' },
     });
     const pttl = await redis.pttl('both/typed');
-    assert.ok(pttl > 50_000 && pttl <= 60_000, `${pttl} ms`);
+    const elapsedMs = Date.now() - putAtMs;
+    assert.ok(pttl >= ttlMs - elapsedMs - 1_000 && pttl <= ttlMs, `${pttl} ms, after ${elapsedMs} ms`);
     assert.equal(await redis.expire('both/typed', 100), 1);
     assert.equal((await fetch(url)).headers.get('content-type'), 'application/json');
     assert.equal(await redis.pexpire('both/typed', 10), 1);

@@ -7,10 +7,11 @@ import { hasStatus, formatStatus } from '../../src/program/api-client/key-client
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { corruptValue } from './corrupt-value.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
+import { patientTiming } from './wait-timeout.ts';
 
 let cluster: TemporaryCluster;
 before(async () => {
-  cluster = await TemporaryCluster.create({ nodes: 3 });
+  cluster = await TemporaryCluster.create({ nodes: 3, settings: { timing: patientTiming } });
   await cluster.start();
 });
 after(() => cluster.remove());

@@ -16,6 +16,7 @@ import { withoutLinux } from '../support/skips.ts';
 import { until } from '../support/wait.ts';
 import { repositoryRoot, startCommand } from './run-command.ts';
 import { serveArgs } from './serve-process.ts';
+import { patientTiming } from './wait-timeout.ts';
 
 const host = '127.0.0.1';
 
@@ -36,7 +37,7 @@ test(
     };
     const cluster = await TemporaryCluster.create({
       nodes: 3,
-      settings: { nodes, users, tls: { ca, cert, key } },
+      settings: { nodes, users, tls: { ca, cert, key }, timing: patientTiming },
     });
     const servers = sentinelPorts.map((port, index) => {
       const id = `n${index + 1}`;

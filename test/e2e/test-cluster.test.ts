@@ -16,6 +16,8 @@ import { until } from '../support/wait.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 import { repositoryRoot } from './run-command.ts';
 
+const patient = { timeoutMs: waitTimeoutMs };
+
 let cluster: TestCluster;
 before(async () => {
   // Long enough for a busy machine, and short enough to wait for in a partition.
@@ -26,7 +28,6 @@ before(async () => {
 after(() => cluster[Symbol.asyncDispose]());
 
 test('an application sees a node die and a network partition, and the recovery from both', async () => {
-  const patient = { timeoutMs: waitTimeoutMs };
   const db = cluster.client(undefined, patient);
   await cluster.kill('n3');
   await db.put('a', '1');
@@ -57,7 +58,7 @@ test('additions and updates through all nodes are all counted while one of them 
     for (let round = 0; round < 25; round++) {
       if (round === 10) killing ??= cluster.kill('n2');
       // Each client begins at another node, by chance.
-      const db = cluster.client();
+      const db = cluster.client(undefined, patient);
       const isAdded = await db.add('sum', 2).then(
         () => true,
         (error) => !isUnsure(error),
@@ -82,7 +83,7 @@ test('additions and updates through all nodes are all counted while one of them 
   await cluster.start('n2');
   await cluster.untilLevel();
   for (const node of ['n1', 'n2', 'n3']) {
-    const db = cluster.client(node);
+    const db = cluster.client(node, patient);
     const tally = await db.get<Tally>('tally', { r: 1 });
     assert.deepEqual(
       names.map((name) => tally?.value[name]),
@@ -99,14 +100,16 @@ test('watches, listings and reads of keys that change together see each value on
   const stopping = new AbortController();
   const watched = keys.map(async (key) => {
     const seen: number[] = [];
-    for await (const found of cluster.client().watch<number>(key, { everyMs: 1, signal: stopping.signal })) {
+    for await (const found of cluster
+      .client(undefined, patient)
+      .watch<number>(key, { everyMs: 1, signal: stopping.signal })) {
       if (found !== undefined) seen.push(found.value);
       if (found?.value === last) break;
     }
     return seen;
   });
   const look = async (): Promise<void> => {
-    const db = cluster.client();
+    const db = cluster.client(undefined, patient);
     while (!stopping.signal.aborted) {
       const left = await db.get<number>('step/left');
       const right = await db.get<number>('step/right');
@@ -118,7 +121,7 @@ test('watches, listings and reads of keys that change together see each value on
   };
   const looking = look();
   for (let value = 1; value <= last; value++) {
-    await cluster.client().updateTogether(keys, () => [value, value]);
+    await cluster.client(undefined, patient).updateTogether(keys, () => [value, value]);
   }
   for (const seen of await Promise.all(watched)) {
     assert.equal(seen.at(-1), last);
@@ -139,7 +142,7 @@ test('clients on both sides of a partition fill one cart, and a merge has all of
   await cluster.partition(['n1']);
   await Promise.all([add('n1', 'pears'), add('n2', 'plums')]);
   await cluster.heal();
-  const db = cluster.client('n3');
+  const db = cluster.client('n3', patient);
   await assert.rejects(
     db.get('cart/1', { r: 3 }),
     (error) => error instanceof StoreError && error.code === 'SIBLINGS',
@@ -166,7 +169,7 @@ test('dev serves until Ctrl+C, and keeps its data on request [slow]', { skip: wi
     for await (const text of dev.stdout.setEncoding('utf8')) {
       said += text as string;
       if (!said.includes('Ctrl+C')) continue;
-      const db = connect(/http:\S+/.exec(said)?.[0] ?? '');
+      const db = connect(/http:\S+/.exec(said)?.[0] ?? '', patient);
       assert.equal((await db.get('greeting'))?.value, expected);
       await db.put('greeting', 'hello');
       dev.kill('SIGINT');

@@ -18,16 +18,17 @@ import { waitUntil } from '../../src/program/wait-until.ts';
 import { connect, StoreError } from '../../src/client/client.ts';
 import { until } from '../support/wait.ts';
 import { withoutBrowser, openPage, startBrowser } from './browser.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
+import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
 
 const host = '127.0.0.1';
+const patient = { timeoutMs: waitTimeoutMs };
 
 describe('a cluster that gets users while it runs', () => {
   let cluster: TemporaryCluster;
   let token = '';
   before(async () => {
-    cluster = await TemporaryCluster.create({ nodes: 3 });
+    cluster = await TemporaryCluster.create({ nodes: 3, settings: { timing: patientTiming } });
     await cluster.start();
     assert.ok(hasStatus(await cluster.client('n1').put('cart/1', 'apples'), 204));
     await user('add', 'ops', '--admin', 'root\r\n');
@@ -93,7 +94,10 @@ describe('a cluster that gets users while it runs', () => {
       redisOptions: login,
       slotsRefreshTimeout: waitTimeoutMs,
     });
-    const second = await createClient({ url: `redis://alice:secret@${host}:${portOf('n3')}` }).connect();
+    const second = await createClient({
+      url: `redis://alice:secret@${host}:${portOf('n3')}`,
+      socket: { connectTimeout: waitTimeoutMs },
+    }).connect();
     context.after(() => [first.disconnect(), many.disconnect(), second.destroy()]);
     assert.equal(await first.set('cart/2', 'pears'), 'OK');
     assert.equal(await second.get('cart/2'), 'pears');
@@ -122,13 +126,16 @@ describe('a cluster that gets users while it runs', () => {
 
   test('the client library and the commands authenticate', async () => {
     const urls = cluster.ids.map(urlOf);
-    const db = connect(urls, { user: 'alice', password: 'secret' });
+    const db = connect(urls, { user: 'alice', password: 'secret', ...patient });
     await db.put('cart/3', 'plums');
-    assert.equal((await connect(`http://ci:${token}@${host}:${portOf('n2')}`).get('cart/3'))?.value, 'plums');
+    assert.equal(
+      (await connect(`http://ci:${token}@${host}:${portOf('n2')}`, patient).get('cart/3'))?.value,
+      'plums',
+    );
     const isRefused = (code: string) => (error: unknown) =>
       error instanceof StoreError && error.code === code;
     await assert.rejects(db.put('other', 'x'), isRefused('PERMISSION_DENIED'));
-    await assert.rejects(connect(urls).get('cart/3'), isRefused('LOGIN_REQUIRED'));
+    await assert.rejects(connect(urls, patient).get('cart/3'), isRefused('LOGIN_REQUIRED'));
 
     const place = ['--config', cluster.local.configPath];
     const got = await runCommand(['get', 'cart/3', ...place, '--user', 'alice:secret']);
@@ -179,7 +186,7 @@ describe('a cluster that gets users while it runs', () => {
     const isLogged = async (id: string): Promise<boolean> =>
       (await readFile(logPathOf(cluster.dataDirectory(id)), 'utf8')).includes('users.not-reloaded');
     await allKnow(isLogged);
-    const db = connect(urlOf('n1'), { user: 'alice', password: 'secret' });
+    const db = connect(urlOf('n1'), { user: 'alice', password: 'secret', ...patient });
     assert.equal((await db.get('cart/1', { as: 'text' }))?.value, 'apples');
     await writeFile(path, good);
     await user('remove', 'alice', '');

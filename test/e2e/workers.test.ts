@@ -48,7 +48,7 @@ function serve(workers: string, data = 'data', ...options: readonly string[]): R
 
 /** By the shared port, as clients come. */
 function client(): KeyClient {
-  return new KeyClient({ host: '127.0.0.1', port });
+  return new KeyClient({ host: '127.0.0.1', port }, undefined, waitTimeoutMs);
 }
 
 async function workerProcess(worker: number): Promise<RunningProcess> {
@@ -60,7 +60,7 @@ async function workerProcess(worker: number): Promise<RunningProcess> {
 /** Directly to one worker. */
 async function clientOf(worker: number): Promise<KeyClient> {
   const [host = '', ownPort] = (await workerProcess(worker)).address.split(':');
-  return new KeyClient({ host, port: Number(ownPort) });
+  return new KeyClient({ host, port: Number(ownPort) }, undefined, waitTimeoutMs);
 }
 
 /** The workers that have a key on their own disk. */
@@ -79,8 +79,9 @@ async function bothServe(): Promise<void> {
       for (let worker = 1; worker <= 2; worker++) {
         const running = await findRunningProcess(workerDirectory(join(folder, 'data'), worker));
         if (running === undefined) return false;
-        const reply = await (await clientOf(worker)).request('GET', '/ready');
-        if (!hasStatus(reply, 200)) return false;
+        const own = await clientOf(worker);
+        if (!hasStatus(await own.request('GET', '/ready'), 200)) return false;
+        if ((await own.fetchLivePeers().catch(() => [])).length === 0) return false;
       }
       return true;
     },

@@ -9,7 +9,7 @@ import type { Address } from '../address.ts';
 import { keyPath, requestNode, type NodeReply } from './node-client.ts';
 import { callRoute, toInspectedNode } from './typed-request.ts';
 
-const requestTimeoutMs = 10_000;
+const defaultTimeoutMs = 10_000;
 
 /** One node's local copy of a key. */
 export type LocalRecord =
@@ -20,10 +20,12 @@ export type LocalRecord =
 export class KeyClient {
   readonly #address: Address;
   readonly #agent: Agent | undefined;
+  readonly #timeoutMs: number;
 
-  constructor(address: Address, agent?: Agent) {
+  constructor(address: Address, agent?: Agent, timeoutMs = defaultTimeoutMs) {
     this.#address = address;
     this.#agent = agent;
+    this.#timeoutMs = timeoutMs;
   }
 
   put(key: Uint8Array | string, value: Uint8Array | string, query = ''): Promise<NodeReply> {
@@ -45,7 +47,7 @@ export class KeyClient {
       headers: { accept: 'application/json' },
       ...(body === undefined ? {} : { body }),
       ...(this.#agent === undefined ? {} : { agent: this.#agent }),
-      timeoutMs: requestTimeoutMs,
+      timeoutMs: this.#timeoutMs,
     });
   }
 
