@@ -13,7 +13,6 @@ import { setMaxListeners } from 'node:events';
 import { parseArgs } from 'node:util';
 
 import { waitUntil } from '../src/program/wait-until.ts';
-import { waitForReadiness } from '../src/testing/cluster-readiness.ts';
 import { TemporaryCluster } from '../src/testing/temporary-cluster.ts';
 import { areBudgetsEmpty } from './limits/empty-budgets.ts';
 import { bursts, largeValue, sendBurst } from './limits/bursts.ts';
@@ -38,10 +37,7 @@ const cluster = await TemporaryCluster.create({ nodes: 3 });
 const nodes: LimitedNode[] = [];
 try {
   for (const id of cluster.ids) nodes.push(new LimitedNode(cluster, id, limit));
-  await waitForReadiness(
-    { settings: cluster.local.settings, started: cluster.nodes, running: cluster.nodes },
-    60_000,
-  );
+  await cluster.waitUntilSettled();
   const { port } = cluster.node('n1').address;
   const url = `http://127.0.0.1:${port}`;
   const metrics = await (await fetch(`${url}/metrics`)).text();

@@ -5,7 +5,6 @@ import { promisify } from 'node:util';
 
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { waitForReadiness } from '../../src/testing/cluster-readiness.ts';
 import type { RunningServer } from '../../test/support/servers/server-process.ts';
 import { startVersion, type RunningStore } from '../suite/store-cluster.ts';
 
@@ -47,11 +46,7 @@ export async function startRegions(
   };
   try {
     // Regions cannot be linked while either is still creating its key groups.
-    for (const { cluster } of [eu, us])
-      await waitForReadiness(
-        { settings: cluster.local.settings, started: cluster.nodes, running: cluster.nodes },
-        movedWithinMs,
-      );
+    for (const { cluster } of [eu, us]) await cluster.waitUntilSettled();
     await run(eu, 'regions', 'add', 'us', us.urls[0]?.host ?? '', '--here', 'eu');
     await moveKeys();
     return { urls: eu.urls, pids: [...eu.pids, ...us.pids], stop };

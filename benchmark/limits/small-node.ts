@@ -5,11 +5,10 @@ import { connect } from 'node:net';
 import { createInterface } from 'node:readline';
 
 import { chooseHeapOptions } from '../../src/program/semi-space.ts';
-import { waitForReadiness } from '../../src/testing/cluster-readiness.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { startCommand } from '../../test/e2e/run-command.ts';
 import { serveArgs } from '../../test/e2e/serve-process.ts';
-import { patientTiming, waitTimeoutMs } from '../../test/e2e/wait-timeout.ts';
+import { patientTiming } from '../../test/e2e/wait-timeout.ts';
 import { multibulk } from './loads.ts';
 import type { ProbeReport } from './node-probe.ts';
 
@@ -46,10 +45,7 @@ export async function withSmallNode(
     throw new Error(`the node has died: ${(await result).stderr.slice(-2_000)}`);
   };
   try {
-    await waitForReadiness(
-      { settings: cluster.local.settings, started: cluster.nodes, running: cluster.nodes },
-      waitTimeoutMs,
-    );
+    await cluster.waitUntilSettled();
     await use({ port: cluster.node('n1').address.port, report });
   } finally {
     process.off('exit', kill);

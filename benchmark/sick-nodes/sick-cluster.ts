@@ -20,7 +20,7 @@ import { formatAddress, type Address } from '../../src/program/address.ts';
 import { credentialsVariable } from '../../src/program/api-client/credentials.ts';
 import { checkHealth, checkReadiness } from '../../src/program/api-client/health-check.ts';
 import { openLocalCluster } from '../../src/server/local-cluster/local-cluster.ts';
-import { waitForReadiness } from '../../src/testing/cluster-readiness.ts';
+import { waitUntilSettled } from '../../src/testing/cluster-readiness.ts';
 import { FaultNetwork } from '../../test/e2e/faults/fault-network.ts';
 import { RedisConnections, type RedisAccess } from '../../test/e2e/faults/redis-connections.ts';
 import { mainPath, runCommand, startCommand } from '../../test/e2e/run-command.ts';
@@ -34,7 +34,6 @@ export const masterName = 'mymaster';
 
 const port = 9001;
 const peerPort = 9101;
-const startMsMax = 60_000;
 const statusMsMax = 30_000;
 /** `RestartSec` and `RestartPreventExitStatus` of deploy/mini-dynamo.service. */
 const supervisor = { restartMs: 2_000, finalExitCode: 2 } as const;
@@ -230,6 +229,6 @@ export class SickCluster {
     const { settings } = await openLocalCluster({ config, dataDir: dataFolder });
     for (const { id, address } of settings.nodes)
       await until(async () => (await checkHealth(address)).kind === 'ok', `${id} has not started`);
-    await waitForReadiness({ settings, started: settings.nodes, running: settings.nodes }, startMsMax);
+    await waitUntilSettled({ settings, running: settings.nodes });
   }
 }

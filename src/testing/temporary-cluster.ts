@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 import type { NodeId } from '../core/config.ts';
-import { bringUp, defaultStartWaitMs, waitUntilConnected } from '../server/local-cluster/bring-up.ts';
+import { bringUp, waitUntilConnected } from '../server/local-cluster/bring-up.ts';
 import { findNode, listMainNodes } from '../config/cluster-settings.ts';
 import type { ClusterNode } from '../config/cluster-node.ts';
 import { CommandFailure } from '../program/command-failure.ts';
@@ -21,12 +21,11 @@ import { KeyClient } from '../program/api-client/key-client.ts';
 import {
   dataDirectoryOf,
   openLocalCluster,
+  findMainProcess,
   findProcesses,
   type LocalCluster,
 } from '../server/local-cluster/local-cluster.ts';
-import { waitForReadiness } from './cluster-readiness.ts';
-
-const stopWaitMs = 20_000;
+import { waitTimeoutMs, waitUntilSettled } from './cluster-readiness.ts';
 
 export interface TemporaryClusterOptions {
   readonly nodes: number;
@@ -90,32 +89,41 @@ export class TemporaryCluster {
   }
 
   client(id: string): KeyClient {
-    return new KeyClient(this.node(id).address);
+    return new KeyClient(this.node(id).address, undefined, waitTimeoutMs);
   }
 
   dataDirectory(id: string): string {
     return dataDirectoryOf(this.local, this.node(id));
   }
 
-  /** Starts all nodes, and waits until the cluster is ready. With ids, only launches those nodes, since they may lack a quorum. */
+  /** Starts the given nodes (default: all), and waits until the running nodes are settled (`cluster-readiness.ts`). */
   async start(...ids: readonly string[]): Promise<void> {
     await this.launch(...ids);
-    if (ids.length > 0) return;
-    await waitForReadiness(
-      { settings: this.local.settings, started: this.nodes, running: this.nodes },
-      defaultStartWaitMs,
+    const processes = await Promise.all(this.nodes.map((node) => findMainProcess(this.local, node)));
+    // A node that has exited since its launch must fail the wait.
+    const running = this.nodes.filter(
+      ({ id }, index) => ids.length === 0 || ids.includes(id) || processes[index] !== undefined,
     );
+    await waitUntilSettled({ settings: this.local.settings, running });
   }
 
-  /** Starts the given nodes (default: all), and waits only until they respond. For a cluster whose state needs a login. */
+  /**
+   * Starts the given nodes (default: all), and waits only until they respond. For a cluster that cannot settle, for example without a
+   * quorum or a login, and for tests of what happens before it has settled.
+   */
   async launch(...ids: readonly string[]): Promise<void> {
     const nodes = ids.length === 0 ? listMainNodes(this.local.settings) : ids.map((id) => this.node(id));
-    await bringUp(this.local, nodes, defaultStartWaitMs);
+    await bringUp(this.local, nodes, waitTimeoutMs);
   }
 
-  /** Waits until every node sees all others as up. Throws on timeout. */
+  /** Waits until all nodes run and are settled. For nodes that were started by a command, such as `up` or `serve`. */
+  async waitUntilSettled(): Promise<void> {
+    await waitUntilSettled({ settings: this.local.settings, running: this.nodes });
+  }
+
+  /** Waits only until every node sees all others as up, for tests of a node that is not in sync yet. Throws on timeout. */
   async waitForPeers(): Promise<void> {
-    const problems = await waitUntilConnected(this.nodes, defaultStartWaitMs);
+    const problems = await waitUntilConnected(this.nodes, waitTimeoutMs);
     if (problems.length > 0) throw new CommandFailure(problems.join('\n'));
   }
 
@@ -127,7 +135,7 @@ export class TemporaryCluster {
 
   /** Sends SIGTERM, then SIGKILL if the node does not exit. */
   async stop(id: string): Promise<StopOutcome> {
-    return stopNode(await findProcesses(this.local, this.node(id)), stopWaitMs);
+    return stopNode(await findProcesses(this.local, this.node(id)), waitTimeoutMs);
   }
 
   /** Kills all nodes and deletes their files. */

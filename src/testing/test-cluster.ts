@@ -22,17 +22,24 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { extname, join } from 'node:path';
 
-import { bringUp, waitUntilConnected } from '../server/local-cluster/bring-up.ts';
+import {
+  bringUp,
+  waitForGroupMigration,
+  waitForKeyGroups,
+  waitUntilConnected,
+  waitUntilReady,
+} from '../server/local-cluster/bring-up.ts';
 import { findNode, defaultQuorumFor } from '../config/cluster-settings.ts';
 import type { ClusterNode } from '../config/cluster-node.ts';
 import { killNode, stopNode } from '../server/local-cluster/stop-process.ts';
 import { findFreePorts, findFreePortsFrom } from '../server/local-cluster/free-ports.ts';
 import { openLocalCluster, findProcesses, type LocalCluster } from '../server/local-cluster/local-cluster.ts';
+import { CommandFailure } from '../program/command-failure.ts';
 import { waitUntil } from '../program/wait-until.ts';
 import { KeyClient } from '../program/api-client/key-client.ts';
 import { connect, type Client, type ConnectOptions, type TextKeysOptions } from '../client/client.ts';
 import type { ReturnedKey } from '../client/options.ts';
-import { waitForReadiness } from './cluster-readiness.ts';
+import { waitTimeoutMs, waitUntilSettled } from './cluster-readiness.ts';
 import type { SidecarReply, Link, SidecarRequest } from './sidecar.ts';
 
 export interface TestClusterOptions {
@@ -53,13 +60,12 @@ export interface CreateOptions {
 }
 
 export const nodesMax = 9;
-const timeoutMs = 60_000;
 /** Maximum attempts to start a cluster. Each uses new ports, because another program may bind a free port before the node does. */
 const attemptsMax = 5;
 
 /**
- * Starts a cluster, and resolves once its nodes are ready and connected to each other. If a node fails to start, rejects with the last
- * lines of that node's log.
+ * Starts a cluster, and resolves once its nodes are ready, connected to each other, in sync, and agreed on the cluster id. If a node fails to
+ * start, rejects with the last lines of that node's log.
  */
 export async function startCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   const { nodes = 3 } = options;
@@ -89,6 +95,8 @@ export class TestCluster implements AsyncDisposable {
    */
   readonly #clusterByNode: ReadonlyMap<string, LocalCluster>;
   readonly #cleanUp: () => Promise<void>;
+  /** True while the data folder is known to be empty. */
+  #isNew = false;
 
   private constructor(
     folder: string,
@@ -112,7 +120,10 @@ export class TestCluster implements AsyncDisposable {
       await sidecar.stop();
     };
     try {
-      return new TestCluster(folder, sidecar, await writeConfigs({ ...options, folder, sidecar }), cleanUp);
+      const clusterByNode = await writeConfigs({ ...options, folder, sidecar });
+      const cluster = new TestCluster(folder, sidecar, clusterByNode, cleanUp);
+      cluster.#isNew = persistentFolder === undefined;
+      return cluster;
     } catch (error) {
       await cleanUp();
       throw error;
@@ -147,12 +158,24 @@ export class TestCluster implements AsyncDisposable {
     return connect(node === undefined ? this.nodes.map((name) => this.url(name)) : this.url(node), options);
   }
 
-  /** Starts nodes, and resolves once they are ready and all running nodes are connected to each other. */
+  /**
+   * Starts nodes, and resolves once they are ready and all running nodes are connected to each other. The first start of all nodes also
+   * waits until they are in sync and agreed on the cluster id. Both survive a restart.
+   */
   async start(...names: readonly string[]): Promise<void> {
-    await Promise.all(names.map((name) => bringUp(this.#getCluster(name), [this.#getNode(name)], timeoutMs)));
-    const { settings } = this.#getCluster('n1');
     const started = names.map((name) => this.#getNode(name));
-    await waitForReadiness({ settings, started, running: await this.#listRunningNodes() }, timeoutMs);
+    const isWholeCluster = new Set(names).size === this.nodes.length;
+    // Only a new cluster is sure to settle. Later, a node may have lost its data while the replicas that could restore it are down.
+    const mustSettle = this.#isNew && isWholeCluster;
+    this.#isNew = false;
+    await Promise.all(
+      names.map((name) => bringUp(this.#getCluster(name), [this.#getNode(name)], waitTimeoutMs)),
+    );
+    const { settings } = this.#getCluster('n1');
+    if (mustSettle) await waitUntilSettled({ settings, running: started, skipsMigration: true });
+    else await this.#waitUntilServing(started);
+    const [first] = started;
+    if (first !== undefined && isWholeCluster) await waitForGroupMigration(first);
   }
 
   /** Kills nodes with SIGKILL, to simulate a crash. */
@@ -162,7 +185,9 @@ export class TestCluster implements AsyncDisposable {
 
   /** Stops nodes cleanly, as a deployment does. */
   async stop(...names: readonly string[]): Promise<void> {
-    await Promise.all(names.map(async (name) => await stopNode(await this.#findProcesses(name), timeoutMs)));
+    await Promise.all(
+      names.map(async (name) => await stopNode(await this.#findProcesses(name), waitTimeoutMs)),
+    );
   }
 
   /**
@@ -178,13 +203,13 @@ export class TestCluster implements AsyncDisposable {
   /** Removes all network partitions, and resolves once the running nodes have reconnected. */
   async heal(): Promise<void> {
     await this.#sidecar.request({ kind: 'partition', left: [], right: [] });
-    await waitUntilConnected(await this.#listRunningNodes(), timeoutMs);
+    await waitUntilConnected(await this.#listRunningNodes(), waitTimeoutMs);
   }
 
   /** Waits until the running nodes are connected and hinted handoff has finished, so that each node has the writes that it missed. */
   async untilLevel(): Promise<void> {
     const runningNodes = await this.#listRunningNodes();
-    const problems = await waitUntilConnected(runningNodes, timeoutMs);
+    const problems = await waitUntilConnected(runningNodes, waitTimeoutMs);
     const isInSync = await waitUntil(
       async () => {
         const hintCounts = await Promise.all(
@@ -192,7 +217,7 @@ export class TestCluster implements AsyncDisposable {
         );
         return hintCounts.every((count) => count === 0);
       },
-      { timeoutMs },
+      { timeoutMs: waitTimeoutMs },
     );
     if (problems.length > 0 || !isInSync) {
       throw new Error(
@@ -209,6 +234,14 @@ export class TestCluster implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  async #waitUntilServing(started: readonly ClusterNode[]): Promise<void> {
+    await waitUntilReady(started, waitTimeoutMs);
+    const problems = await waitUntilConnected(await this.#listRunningNodes(), waitTimeoutMs);
+    if (problems.length > 0) throw new CommandFailure(problems.join('\n'));
+    const [first] = started;
+    if (first !== undefined) await waitForKeyGroups(this.#getCluster('n1').settings, first);
   }
 
   #getCluster(name: string): LocalCluster {

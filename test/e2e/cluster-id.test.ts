@@ -6,7 +6,11 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 
 import { formatAddress } from '../../src/program/address.ts';
-import { callRouteOrUndefined } from '../../src/program/api-client/typed-request.ts';
+import {
+  callRoute,
+  callRouteOrUndefined,
+  toInspectedNode,
+} from '../../src/program/api-client/typed-request.ts';
 import { hasStatus } from '../../src/program/api-client/key-client.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { joinCluster } from '../../src/server/join-cluster.ts';
@@ -17,15 +21,22 @@ import { extractPreviousProgram, withoutRelease } from '../support/releases/prev
 import { releases } from '../support/releases/release-list.ts';
 import { until } from '../support/wait.ts';
 import { serveArgs } from './serve-process.ts';
-import { waitForClusterId } from './wait-for-cluster-id.ts';
 import { runCommand, startCommand } from './run-command.ts';
 import { runCli, linkRegions, startRegion } from './small-region.ts';
+import { waitTimeoutMs } from './wait-timeout.ts';
 
 async function restore(cluster: TemporaryCluster, ...words: readonly string[]): Promise<void> {
   assert.match(
     await runCli(cluster, 'restore', ...words, '--data-dir', cluster.local.dataRoot),
     /restored to/,
   );
+}
+
+/** All nodes of a settled cluster have the same id, so one is asked. */
+async function fetchClusterId({ nodes: [node] }: TemporaryCluster): Promise<string> {
+  assert.ok(node !== undefined);
+  const page = await callRoute(toInspectedNode(node.address), 'GET /cluster', { timeoutMs: waitTimeoutMs });
+  return page.cluster_id ?? assert.fail('the cluster has no id');
 }
 
 async function untilValue(cluster: TemporaryCluster, id: string, key: string): Promise<void> {
@@ -37,7 +48,7 @@ test('a restored cluster gets a new id, and a single restored node adopts that o
   const [shop, copy] = [await TemporaryCluster.create(options), await TemporaryCluster.create(options)];
   t.after(() => Promise.all([shop.remove(), copy.remove()]));
   await shop.start();
-  const id = await waitForClusterId(shop);
+  const id = await fetchClusterId(shop);
   assert.match(await runCli(shop, 'members'), new RegExp(`^The cluster id is ${id}\\.$`, 'm'));
   assert.ok(hasStatus(await shop.client('n1').put('price', '100'), 204));
   const backup = join(shop.folder, 'backup');
@@ -46,8 +57,8 @@ test('a restored cluster gets a new id, and a single restored node adopts that o
   await shop.kill('n2');
   await Promise.all([restore(copy, backup), restore(shop, backup, 'n2', '--replace')]);
   await Promise.all([copy.start(), shop.start('n2')]);
-  assert.equal(await waitForClusterId(shop), id);
-  const copyId = await waitForClusterId(copy);
+  assert.equal(await fetchClusterId(shop), id);
+  const copyId = await fetchClusterId(copy);
   assert.notEqual(copyId, id);
   await Promise.all([untilValue(shop, 'n2', 'price'), untilValue(copy, 'n2', 'price')]);
 
@@ -70,13 +81,13 @@ test('a restored region is refused by the other one until it is added again', as
   t.after(() => Promise.all([eu.remove(), us.remove()]));
   await Promise.all([eu.start(), us.start()]);
   await linkRegions(eu, us);
-  const id = await waitForClusterId(eu);
+  const id = await fetchClusterId(eu);
   const backup = join(eu.folder, 'backup');
   assert.match(await runCli(eu, 'backup', backup), /is a backup of the whole cluster/);
   await eu.kill('e1');
   await restore(eu, backup, '--replace');
   await eu.start();
-  const restoredId = await waitForClusterId(eu);
+  const restoredId = await fetchClusterId(eu);
   const isRefused = async (): Promise<boolean> =>
     (await readFile(join(us.dataDirectory('u1'), 'node.log'), 'utf8')).includes(
       `knows region eu as cluster ${id}, but e1 has ${restoredId}`,
@@ -93,7 +104,7 @@ test('a member that announces its new address to another cluster is not admitted
   const [shop, staging] = [await startRegion('n1'), await startRegion('n1')];
   t.after(() => Promise.all([shop.remove(), staging.remove()]));
   await Promise.all([shop.start(), staging.start()]);
-  const [shopId, stagingId] = [await waitForClusterId(shop), await waitForClusterId(staging)];
+  const [shopId, stagingId] = [await fetchClusterId(shop), await fetchClusterId(staging)];
   const [formerPort = 0, port] = await findFreePorts(2);
   const workers = [
     { ...shop.node('n1'), id: nodeId('n2'), address: { host: '127.0.0.1', port: formerPort } },
@@ -117,7 +128,7 @@ for (const release of releases.filter(({ level }) => level === featureLevels.clu
     const shop = await TemporaryCluster.create({ nodes: 3 });
     t.after(() => Promise.all([shop.remove(), rm(folder, { recursive: true, force: true })]));
     await shop.start();
-    const id = await waitForClusterId(shop);
+    const id = await fetchClusterId(shop);
     await shop.kill('n2');
     // n1 dials the foreign node, which dials n3.
     const data = join(shop.folder, 'stranger');
@@ -132,7 +143,6 @@ for (const release of releases.filter(({ level }) => level === featureLevels.clu
     assert.equal((await result).code, 0);
     assert.ok(!(await readdir(data)).includes('known-peers.json'));
     await shop.start('n2');
-    await shop.waitForPeers();
-    assert.equal(await waitForClusterId(shop), id);
+    assert.equal(await fetchClusterId(shop), id);
   });
 }

@@ -9,6 +9,7 @@ import { callRoute } from '../../src/program/api-client/typed-request.ts';
 import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { accessibilityFaults, openPage, startBrowser, withoutBrowser } from './browser.ts';
+import { moderateTiming } from './wait-timeout.ts';
 
 const partitions = 64;
 const toNodeId = (memberId: string): string => memberId.replace(/-2$/, '');
@@ -27,7 +28,13 @@ describe("the console's ring", { skip: withoutBrowser() }, () => {
       addr: `127.0.0.1:${port}`,
       ...(at === 1 && { peerAddr: `127.0.0.1:${firstPeerPort}`, workers: 2 }),
     }));
-    const settings = { nodes, partitions, partitioner: 'redis-slots', groups: ['{}'] };
+    const settings = {
+      nodes,
+      partitions,
+      partitioner: 'redis-slots',
+      groups: ['{}'],
+      timing: moderateTiming,
+    };
     cluster = await TemporaryCluster.create({ nodes: 5, settings });
     await cluster.start();
     url = `http://127.0.0.1:${ports[0]}`;

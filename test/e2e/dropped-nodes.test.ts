@@ -13,7 +13,6 @@ import { until } from '../support/wait.ts';
 import { keepN1, request, withoutLineages } from './node-list-edits.ts';
 import { mainPath, runCommand } from './run-command.ts';
 import { runCli } from './small-region.ts';
-import { waitForClusterId } from './wait-for-cluster-id.ts';
 
 const settings = { groups: ['jobs:'], partitions: 4_096 };
 
@@ -25,7 +24,7 @@ async function up(cluster: TemporaryCluster, args: readonly string[], main = mai
 async function bootstrap(cluster: TemporaryCluster, main = mainPath): Promise<void> {
   await up(cluster, [], main);
   // A restart would finish an interrupted agreement on the cluster id, and that record lists all three nodes.
-  await waitForClusterId(cluster);
+  await cluster.waitUntilSettled();
 }
 
 async function write(cluster: TemporaryCluster, id: string, key: string): Promise<void> {

@@ -12,7 +12,7 @@ import { replyFields } from '../../src/program/api-client/reply-fields.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { numberedKeys } from './load.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
+import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
 import { serveNode } from './serve-process.ts';
 
 const inFlight = 32;
@@ -20,8 +20,8 @@ const inFlight = 32;
 let cluster: TemporaryCluster;
 let snapshotBytesBefore = 0;
 before(async () => {
-  cluster = await TemporaryCluster.create({ nodes: 3 });
-  await cluster.start('n2', 'n3');
+  cluster = await TemporaryCluster.create({ nodes: 3, settings: { timing: patientTiming } });
+  await cluster.launch('n2', 'n3');
 });
 after(() => cluster.remove());
 
@@ -30,7 +30,7 @@ test(
   { skip: withoutPosix },
   async () => {
     const n1 = await serveNode(cluster, 'n1');
-    await cluster.waitForPeers();
+    await cluster.waitUntilSettled();
     // A new node writes an empty checkpoint once its peers have said that nothing is missing.
     snapshotBytesBefore = await snapshotBytesOf('n1');
     const keys = numberedKeys('under-way', inFlight);

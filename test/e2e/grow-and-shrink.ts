@@ -108,7 +108,7 @@ async function apply(name: string, victim: string): Promise<void> {
   [latencies, retries] = [[], 0];
   await cluster.kill(victim);
   await sleep(1_000);
-  await cluster.start(victim);
+  await cluster.launch(victim);
   const { code, stdout, stderr } = await applying.result;
   assert.equal(code, 0, stdout + stderr);
   report(`${name}, after ${victim} was killed`, performance.now() - killedAtMs);

@@ -180,7 +180,7 @@ describe('high availability', { skip, concurrency: true }, () => {
     const killed = await site.named();
     await cluster.kill(killed);
     await allWrite('after the kill');
-    await cluster.start(killed);
+    await cluster.launch(killed);
 
     const frozen = await site.named();
     await site.signal(frozen, 'SIGSTOP');
@@ -239,7 +239,7 @@ describe('high availability', { skip, concurrency: true }, () => {
     const stopped = await site.named();
     await cluster.stop(stopped);
     await site.allWrite('after the stop');
-    await cluster.start(stopped);
+    await cluster.launch(stopped);
     const killed = await site.named();
     await cluster.kill(killed);
     await site.allWrite('after the kill');

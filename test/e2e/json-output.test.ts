@@ -21,7 +21,6 @@ describe('--json', () => {
       settings: { partitions: 16, timing: patientTiming },
     });
     await cluster.start();
-    await cluster.waitForPeers();
   });
   after(() => cluster.remove());
 

@@ -14,13 +14,15 @@ import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { listFolderContent } from './folder-content.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
 import { serveArgs } from './serve-process.ts';
+import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
 
 /** Between the requests of a client. */
 const pauseMs = 100;
+const patiently = ['--wait', String(waitTimeoutMs / 1000)];
 
 let cluster: TemporaryCluster;
 before(async () => {
-  cluster = await TemporaryCluster.create({ nodes: 3 });
+  cluster = await TemporaryCluster.create({ nodes: 3, settings: { timing: patientTiming } });
 });
 after(() => cluster.remove());
 
@@ -28,7 +30,14 @@ after(() => cluster.remove());
 function onCluster(name: string, ...rest: readonly string[]): Promise<CommandResult> {
   const location = ['--config', cluster.local.configPath];
   const local = ['up', 'down', 'ps', 'logs', 'kill', 'start', 'restart'].includes(name);
-  return runCommand([name, ...rest, ...location, ...(local ? ['--data-dir', cluster.local.dataRoot] : [])]);
+  const wait = ['up', 'down', 'start'].includes(name) ? patiently : [];
+  return runCommand([
+    name,
+    ...rest,
+    ...wait,
+    ...location,
+    ...(local ? ['--data-dir', cluster.local.dataRoot] : []),
+  ]);
 }
 
 async function succeeds(name: string, ...rest: readonly string[]): Promise<string> {
@@ -53,6 +62,7 @@ test('up starts three nodes that are ready, and says what to try', async () => {
   const place = `--config ${cluster.local.configPath} --data-dir ${cluster.local.dataRoot}`;
   assert.ok(output.endsWith(` down ${place}\n`), output);
   assert.match(await succeeds('ps'), /^n3 .* ready$/m);
+  await cluster.waitUntilSettled();
 });
 
 test('down says where it looked, and where the nodes run instead', async () => {
@@ -77,7 +87,7 @@ test('after up the nodes see each other, also where each can meet the quorums al
   const alone = await TemporaryCluster.create({ nodes: 2, settings: { n: 2, r: 1, w: 1 } });
   const location = ['--config', alone.local.configPath, '--data-dir', alone.local.dataRoot];
   try {
-    const { code, stdout, stderr } = await runCommand(['up', ...location]);
+    const { code, stdout, stderr } = await runCommand(['up', ...patiently, ...location]);
     assert.equal(code, 0, stdout + stderr);
     for (const id of alone.ids) {
       const others = alone.ids.filter((other) => other !== id);
@@ -134,6 +144,7 @@ test('start brings the node back', async () => {
   assert.match(await succeeds('start', 'n2'), /^n2 \(127\.0\.0\.1:\d+\) started, pid \d+$/m);
   assert.match(await succeeds('health'), /^n2 +ok$/m);
   assert.match(await succeeds('start', 'n2'), /is already running/);
+  await cluster.waitUntilSettled();
 });
 
 test('status has a line for each node with its statistics', async () => {
@@ -192,6 +203,7 @@ test('a rolling restart that cannot continue gives up with the reason, and stops
   );
   assert.ok(pid !== undefined && pid === pidAfter);
   assert.match(restarted, /^n3 restarted, pid \d+$/m);
+  await cluster.waitUntilSettled();
 });
 
 /** Puts and reads back values, each at one node after the other until one answers; returns how many. */

@@ -189,7 +189,7 @@ test(
     const applying = startCommand(['apply', versionIn(joining), ...location()]);
     await hasBegun(applying);
     await cluster.kill('n2');
-    await cluster.start('n2');
+    await cluster.launch('n2');
     assert.match(outputOf(['apply'], await applying.result), / compact n1 n2 n3.*\nDone after \d+ s\.$/m);
 
     const leaving = await succeeds('leave', 'n1');

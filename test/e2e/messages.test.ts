@@ -63,7 +63,6 @@ describe('two nodes, of which one dies', () => {
       );
     } finally {
       await cluster.start('n2');
-      await cluster.waitForPeers();
     }
   }
 
@@ -180,7 +179,6 @@ describe('two nodes, of which one dies', () => {
       await until(areJoined, 'the servers do not find each other again');
     } finally {
       await cluster.start('n2');
-      await cluster.waitForPeers();
     }
   });
 });

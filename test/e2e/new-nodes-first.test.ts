@@ -25,7 +25,7 @@ async function growWithout(t: TestContext, older: string, main = mainPath): Prom
   assert.equal(code, 0, stderr);
   await request(cluster, older, 'jobs:1', { method: 'PUT', body: 'old' });
   await cluster.stop(older);
-  await cluster.start(...cluster.ids.filter((id) => id !== older));
+  await cluster.launch(...cluster.ids.filter((id) => id !== older));
   return cluster;
 }
 
@@ -47,8 +47,8 @@ test(
     );
     await rm(cluster.dataDirectory('n1'), { recursive: true });
     await rename(older, cluster.dataDirectory('n1'));
-    await cluster.start('n2', 'n3');
-    await cluster.start('n1');
+    await cluster.launch('n2', 'n3');
+    await cluster.launch('n1');
     for (const id of cluster.ids) {
       const path = join(cluster.dataDirectory(id), 'node.log');
       await until(async () => /lineage\.diverged.*n1 has older data/.test(await readFile(path, 'utf8')), id);

@@ -74,7 +74,6 @@ test('a node on an older copy of its disk says so, takes a new incarnation, and 
   await cluster.stop('n3');
   await cp(folder, copy, { recursive: true });
   await cluster.start('n3');
-  await cluster.waitForPeers();
   await put('n1', 'after');
   assert.equal(await incarnationOf('n3'), 2);
   await cluster.kill('n3');
@@ -90,7 +89,6 @@ test('a node on an older copy of its disk says so, takes a new incarnation, and 
 
 test('a copy of a node beside the original is kept out, and exits with a message that names both', async () => {
   await cluster.start('n3');
-  await cluster.waitForPeers();
   const original = await incarnationOf('n1');
   const copy = join(cluster.folder, 'copy of n1');
   // The copy has all data of the original, so it would look like a restart. The lock is removed, as after a move to another machine.

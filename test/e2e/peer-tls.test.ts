@@ -11,7 +11,7 @@ import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { deployedQueries } from '../docs/deploy-files.ts';
 import { eachInParallel, findMissingKeys, numberedKeys } from './load.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
+import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
 import { repositoryRoot, runCommand } from './run-command.ts';
 import { serveArgs, serveNode } from './serve-process.ts';
 
@@ -29,6 +29,7 @@ before(async () => {
   cluster = await TemporaryCluster.create({
     nodes: 3,
     settings: {
+      timing: patientTiming,
       peerTls: { ca: at('ca.crt'), cert: at('{id}.crt'), key: at('{id}.key') },
       tls: { ca: forClients('ca.crt'), cert: forClients('node.crt'), key: forClients('node.key') },
     },
@@ -114,7 +115,6 @@ test('a node that was killed receives the writes that it missed', async () => {
   await servesWhatIsAsked('n3', 'n2');
   await cluster.start('n2');
   await holdsAll('n2', keys);
-  await cluster.waitForPeers();
 });
 
 test('a node without TLS is refused, and both ends say why', async () => {

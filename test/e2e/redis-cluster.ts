@@ -102,7 +102,6 @@ export async function incrementAcrossCrash(
     isOver = true;
     client.close();
     await cluster.start(victim);
-    await cluster.waitForPeers();
   }
 }
 

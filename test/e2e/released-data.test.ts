@@ -9,6 +9,7 @@ import { gunzipSync } from 'node:zlib';
 import { Redis } from 'ioredis';
 
 import { callRouteOrUndefined } from '../../src/program/api-client/typed-request.ts';
+import { waitUntilSettled } from '../../src/testing/cluster-readiness.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { latestLevel } from '../../src/core/ring/cluster-level.ts';
 import { until } from '../support/wait.ts';
@@ -48,14 +49,20 @@ async function withFormerData(
       }
     }
     await beforeStart?.(cluster);
-    await cluster.start();
+    // The key groups of some fixtures migrate, which lasts for two request timeouts. They are read meanwhile.
+    await cluster.launch();
+    await waitUntilSettled({
+      settings: cluster.local.settings,
+      running: cluster.nodes,
+      skipsMigration: true,
+    });
     const { host, port } = cluster.node('n1').address;
     const redis = new Redis({ host, port });
     const hasRisen = async (): Promise<boolean> => {
       const pages = await Promise.all(
         cluster.nodes.map(({ address }) => callRouteOrUndefined(address, 'GET /cluster')),
       );
-      return pages.every((page) => page?.level === latestLevel && page.cluster_id !== null);
+      return pages.every((page) => page?.level === latestLevel);
     };
     await until(hasRisen);
     try {
@@ -151,7 +158,7 @@ test('three nodes open the data of commit 4a021705, deliver its hints, and get a
       assert.deepEqual(await redis.mget('counter', 'from', 'to'), ['7', '1', '1']);
     },
     async (cluster) => {
-      await cluster.start('n1');
+      await cluster.launch('n1');
       assert.ok((await cluster.client('n1').fetchHintCount()) > 0);
     },
   ));

@@ -50,9 +50,9 @@ test('dropped nodes check their disks before they join a restored node', async (
 
   // The restored node has no cluster id yet, so the id does not keep the two sides apart.
   await editNodesFile(original);
-  await cluster.start('n2', 'n3');
+  await cluster.launch('n2', 'n3');
   await append('n2', 'b');
-  await cluster.start('n1');
+  await cluster.launch('n1');
   await until(async () => {
     const reply = await cluster.client('n1').get('list');
     assert.ok(!hasStatus(reply, 200), `a merge has replaced 'a': ${formatStatus(reply)}`);

@@ -37,7 +37,7 @@ for (const state of ['being rebuilt', 'fetching its partitions']) {
       startsEmpty: false,
     }));
     await restoreFolders({ folder: backup, manifest, targets, replaceExisting: false, task: new LongTask() });
-    await cluster.start('n2', 'n3');
+    await cluster.launch('n2', 'n3');
     assert.deepEqual(await waitUntilConnected(cluster.nodes.slice(1), waitTimeoutMs), []);
     const early = await cluster.client('n3').get('invoice');
     assert.ok(hasStatus(early, 503), formatStatus(early));

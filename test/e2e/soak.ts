@@ -59,7 +59,7 @@ const interrupted = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => interrupted.abort());
 
 try {
-  await cluster.waitForPeers();
+  await cluster.waitUntilSettled();
   const load = new SoakLoad(cluster.nodes.flatMap(({ id, address }) => (id === victim ? [] : address.port)));
   try {
     await load.listen();

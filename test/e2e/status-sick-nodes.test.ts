@@ -85,7 +85,7 @@ describe('status', () => {
     await cluster.kill('n1');
     await waitForAdvice(/^Start n1 with ".* start n1 .* logs n1 /);
     const isExported = async (): Promise<boolean> => {
-      await cluster.start('n1');
+      await cluster.launch('n1');
       await cluster.kill('n1');
       const reply = await fetch(`http://${formatAddress(cluster.node('n2').address)}/metrics`);
       return (await reply.text()).includes('mini_dynamo_finding{kind="crash-loop",member="n1",peer=""} 1');

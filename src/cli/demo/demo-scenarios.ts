@@ -58,7 +58,7 @@ function runHandoff(cluster: TemporaryCluster, runner: StepRunner): Promise<bool
       'another node stores a hint for n2: the hint count rises',
       () => expectHints(cluster, ['n1', 'n3'], (count) => count > 0),
     ],
-    ['n2 is started again', () => startAndConnect(cluster, 'n2')],
+    ['n2 is started again', () => cluster.start('n2')],
     [
       'the hint is delivered: the hint count is back at 0',
       () => expectHints(cluster, ['n1', 'n3'], (count) => count === 0),
@@ -77,13 +77,13 @@ function runDelete(cluster: TemporaryCluster, runner: StepRunner): Promise<boole
     ['n2 has it on its own disk', () => expectLocal(cluster, 'n2', key, 'old value')],
     ['n2 is killed (SIGKILL)', () => cluster.kill('n2')],
     ['the key is deleted while n2 is down', () => deleteVia(cluster, 'n1', key)],
-    ['n2, which still has the old value, is started again', () => cluster.start('n2')],
+    ['n2, which still has the old value, is started again', () => cluster.launch('n2')],
     [
       'no node ever returns the old value while n2 learns of the delete',
       () => expectNoStaleReads(cluster, key),
     ],
     ['n2 has the tombstone on its own disk', () => expectTombstone(cluster, 'n2', key)],
-    ['the three nodes reconnect', () => cluster.waitForPeers()],
+    ['the three nodes reconnect', () => cluster.waitUntilSettled()],
   ]);
 }
 
@@ -97,7 +97,7 @@ function runCatchUp(cluster: TemporaryCluster, runner: StepRunner): Promise<bool
         for (const key of keys) await putVia(cluster, 'n1', key, `value of ${key}`);
       },
     ],
-    ['n3 is started again', () => startAndConnect(cluster, 'n3')],
+    ['n3 is started again', () => cluster.start('n3')],
     [
       `n3 has all ${missedWriteCount} on its own disk, although no client read them`,
       async () => {
@@ -120,7 +120,7 @@ function runCatchUpWithoutHints(cluster: TemporaryCluster, runner: StepRunner): 
       },
     ],
     ['no node stores a hint', () => expectHints(cluster, ['n1', 'n2'], (count) => count === 0)],
-    ['n3 is started again', () => startAndConnect(cluster, 'n3')],
+    ['n3 is started again', () => cluster.start('n3')],
     [
       `n3 has fetched all ${missedWriteCount} from the others, although no client read them`,
       async () => {
@@ -151,21 +151,16 @@ function runRestart(cluster: TemporaryCluster, runner: StepRunner): Promise<bool
         );
       },
     ],
-    ['they are started again', () => startAndConnect(cluster, ...cluster.ids)],
+    ['they are started again', () => cluster.start()],
     [`all ${restartKeyCount} keys are read back`, () => readAll('first')],
     [`all ${restartKeyCount} keys are overwritten`, () => writeAll('second')],
     [
       'all nodes are killed at once (SIGKILL), right after the last acknowledgement',
       () => cluster.kill(...cluster.ids),
     ],
-    ['they are started again', () => startAndConnect(cluster, ...cluster.ids)],
+    ['they are started again', () => cluster.start()],
     [`all ${restartKeyCount} keys are read back with their new values`, () => readAll('second')],
   ]);
-}
-
-async function startAndConnect(cluster: TemporaryCluster, ...ids: readonly string[]): Promise<void> {
-  await cluster.start(...ids);
-  await cluster.waitForPeers();
 }
 
 async function putVia(cluster: TemporaryCluster, id: string, key: string, value: string): Promise<void> {

@@ -30,6 +30,7 @@ import { waitUntil } from '../../program/wait-until.ts';
 /** A node may delay its start by a minute, to wait for its clock bound. */
 export const defaultStartWaitMs = 90_000;
 const groupsWaitMs = 10_000;
+const migrationWaitMs = 60_000;
 
 export interface BringUpResult {
   readonly started: readonly LaunchedNode[];
@@ -162,10 +163,10 @@ export async function waitForKeyGroups(
 
 /**
  * Waits until no key group is migrating. If one node of a new cluster starts late, even its empty groups migrate for a few seconds. That
- * needs all nodes, and ordered listings are refused meanwhile.
+ * needs all nodes, and ordered listings are refused meanwhile. Gives up after a minute, since a long request timeout prolongs the migration.
  */
-export async function waitForGroupMigration(node: ClusterNode, timeoutMs: number): Promise<void> {
-  await waitForCluster(node, ({ groups_taking_in: migrating }) => migrating.length === 0, timeoutMs);
+export async function waitForGroupMigration(node: ClusterNode): Promise<void> {
+  await waitForCluster(node, ({ groups_taking_in: migrating }) => migrating.length === 0, migrationWaitMs);
 }
 
 async function waitForCluster(
@@ -182,7 +183,7 @@ async function waitForCluster(
 }
 
 /** Returns a message that lists the nodes that `node` does not see as up, or undefined if it sees them all. */
-async function describeUnseenPeers(
+export async function describeUnseenPeers(
   node: ClusterNode,
   nodes: readonly ClusterNode[],
 ): Promise<string | undefined> {

@@ -86,7 +86,7 @@ export class FaultCluster extends TemporaryCluster {
     for (const id of this.ids) this.#clocks.set(id, new FakeClock(join(folder, `${id}.clock`), library));
   }
 
-  /** Creates the network and the nodes file, starts all nodes, and waits until they are connected to each other. */
+  /** Creates the network and the nodes file, starts all nodes, and waits until they are settled. */
   static async start(options: FaultClusterOptions = {}): Promise<FaultCluster> {
     const ids = Array.from({ length: options.nodes ?? 3 }, (_, index) => `n${index + 1}`);
     const network = new FaultNetwork(ids);
@@ -100,14 +100,13 @@ export class FaultCluster extends TemporaryCluster {
     writeFileSync(config, JSON.stringify(file));
     const local = await openLocalCluster({ config, dataDir: join(folder, 'data') });
     const cluster = new FaultCluster(network, local, options);
-    await cluster.start();
+    await cluster.launch();
     await cluster.waitForPeers();
-    if (
-      options.formerMain === undefined &&
-      !(await waitUntil(() => cluster.checkUpgraded(), { timeoutMs: waitTimeoutMs }))
-    ) {
+    // An earlier release may lack cluster ids, and then never settles.
+    if (options.formerMain !== undefined) return cluster;
+    await cluster.waitUntilSettled();
+    if (!(await waitUntil(() => cluster.checkUpgraded(), { timeoutMs: waitTimeoutMs })))
       throw new Error(`the new cluster does not reach the latest level\n${cluster.allLogs()}`);
-    }
     return cluster;
   }
 
@@ -135,7 +134,7 @@ export class FaultCluster extends TemporaryCluster {
   async upgrade(id: string): Promise<void> {
     await this.#end('SIGTERM', [id]);
     this.#formerMains.delete(id);
-    await this.start(id);
+    await this.launch(id);
   }
 
   isRunning(id: string): boolean {
@@ -144,7 +143,7 @@ export class FaultCluster extends TemporaryCluster {
   }
 
   /** Starts the given nodes (by default all), each in its own network namespace, and waits until they pass the health check. */
-  override async start(...ids: readonly string[]): Promise<void> {
+  override async launch(...ids: readonly string[]): Promise<void> {
     const stopped = (ids.length === 0 ? this.ids : ids).filter((id) => !this.isRunning(id));
     await Promise.all(stopped.map((id) => this.#start(id)));
   }
@@ -222,7 +221,7 @@ export class FaultCluster extends TemporaryCluster {
     await this.network.heal();
     for (const id of this.ids) this.limitDisk(id, undefined);
     for (const id of this.ids) this.resume(id);
-    await this.start();
+    await this.launch();
     await this.waitForPeers();
   }
 

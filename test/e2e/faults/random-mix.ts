@@ -56,13 +56,13 @@ const nodeFaults: readonly Fault[] = [
     const ids = minorityOf(cluster, random);
     await cluster.kill(...ids);
     await sleep(lastsMs);
-    await cluster.start(...ids);
+    await cluster.launch(...ids);
     return `killed and started: ${ids.join(', ')}`;
   },
   async (cluster, random, lastsMs) => {
     await cluster.kill(...cluster.ids);
     await sleep(random.below(lastsMs));
-    await cluster.start();
+    await cluster.launch();
     return 'all nodes were killed and started';
   },
   async (cluster, random, lastsMs) => {
@@ -83,7 +83,7 @@ const nodeFaults: readonly Fault[] = [
   async (cluster, random) => {
     const id = random.pick(cluster.ids);
     const ended = await cluster.failSyncs(id);
-    await cluster.start(id);
+    await cluster.launch(id);
     return ended ? `a sync of ${id} failed, and it was restarted` : `no sync of ${id} could be made to fail`;
   },
 ];
