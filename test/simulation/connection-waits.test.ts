@@ -168,8 +168,13 @@ test('serial waits name the command that takes most time, and clear after a minu
 test('serial waits do not return once the remedy is applied [slow]', () =>
   withApplication(
     async (application) => {
-      await application.serve(toWebRequest(limiter), { rate: 10, seconds: 10 });
-      application.follow((await application.readFindings())[0] ?? assert.fail());
+      // A gap between the random arrivals can interrupt the waits, and so delay the finding.
+      let finding: Finding | undefined;
+      for (let seconds = 0; finding === undefined && seconds < 60; seconds += 10) {
+        await application.serve(toWebRequest(limiter), { rate: 10, seconds: 10 });
+        [finding] = await application.readFindings();
+      }
+      application.follow(finding ?? assert.fail('no finding'));
       application.passMinute();
       await application.serve(toWebRequest(limiter), { rate: 10, seconds: 12 });
       assert.deepEqual(await application.readFindings(), []);

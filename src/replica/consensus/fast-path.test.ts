@@ -53,6 +53,8 @@ test('an update that no other replica accepts leaves only a promise at its coord
     await world.sleep(second / 4);
     assert.deepEqual(await storedOn(harness), ['3', '3', '3']);
     assert.notEqual((await lost).kind, 'done');
+    // The coordinator replies without waiting for the promise to reach its disk.
+    await world.sleep(second / 10);
     assert.equal((await machine(1).store?.storedPromises(10))?.length, 1);
     assert.equal((await increment(node(2))).kind, 'done');
     cluster.network.heal();

@@ -79,7 +79,8 @@ test('a node detects that it may have missed notifications: a peer was down, or 
 test('records from another region cause notifications, and the record of a group causes a gap', () =>
   withSimCluster({}, async (harness) => {
     const key = encoder.encode('far');
-    await harness.node(2).put({ key, value: encoder.encode('1') });
+    // With a lower W, the other two replicas may acknowledge the write before n2 has stored it.
+    await harness.node(2).put({ key, value: encoder.encode('1'), w: 3 });
     const record = await harness.node(2).local.get(key);
     assert.ok(record !== undefined);
     const heard = await listen(harness, 1);

@@ -60,11 +60,14 @@ for (const name of ['updated', '{group}key']) {
   test(`w = 3 succeeds while all nodes write ${name} [slow]`, () =>
     withSimCluster({ groups: ['{}'] }, async (harness) => {
       await harness.node(1).update({ ...request, decide });
+      // Until n3 has the update, it would try a plain write first.
+      await harness.world.sleep(second);
       harness.slowDown(3, 40);
       const writeOften = async (number: number): Promise<void> => {
-        for (let count = 0; count < 10; count++)
+        for (let count = 0; count < 3; count++)
           assert.equal((await harness.node(number).put(write)).kind, 'stored');
       };
-      await Promise.all([1, 2, 3].map(writeOften));
+      // A write that more than eight others overtake may end as unknown whatever its w (rule P4), so the nodes regularly wait for n3.
+      for (let burst = 0; burst < 4; burst++) await Promise.all([1, 2, 3].map(writeOften));
     }));
 }

@@ -10,13 +10,18 @@ import { noFaults } from '../plans/fault-kinds.ts';
 import { runSeed } from '../plans/run-seed.ts';
 
 test('a seed gives the same history with or without a listener [slow]', async () => {
-  for (const seed of [7, 1074]) {
-    const { violations, traceHash } = await inMacrotask(() => runSeed(seed));
-    assert.deepEqual(violations, [], `npx mini-dynamo simulate --seed ${seed}`);
-    const narrator = new Narrator(new TextEncoder().encode('key-0'));
-    const told = await inMacrotask(() => runSeed(seed, { narrator }));
-    assert.equal(told.traceHash, traceHash);
-    assert.ok(narrator.lines.length > 20);
+  for (const firstSeed of [7, 1074]) {
+    // Some scenarios have no such key, and leave the narrator little to tell.
+    let lineCount = 0;
+    for (let seed = firstSeed; lineCount <= 20 && seed < firstSeed + 10; seed++) {
+      const { violations, traceHash } = await inMacrotask(() => runSeed(seed));
+      assert.deepEqual(violations, [], `npx mini-dynamo simulate --seed ${seed}`);
+      const narrator = new Narrator(new TextEncoder().encode('key-0'));
+      const told = await inMacrotask(() => runSeed(seed, { narrator }));
+      assert.equal(told.traceHash, traceHash, `seed ${seed}`);
+      lineCount = narrator.lines.length;
+    }
+    assert.ok(lineCount > 20, `no seed from ${firstSeed} on tells much about the key`);
   }
 });
 

@@ -10,6 +10,7 @@ import {
 } from '../../../../test/support/redis/simulated-redis.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import {
+  areInSync,
   bytes,
   kill,
   withSimCluster,
@@ -173,6 +174,9 @@ test('a transaction is aborted if its function is not cached, and the libraries 
     assert.equal(await load('old'), 'old');
     assert.equal(await connect(1).call('FCALL old 0'), 7);
     assert.equal(await load('new'), 'new');
+    // A replica that missed the load would leave a hint at a fallback, whose reply counts toward the read quorum.
+    await harness.world.sleep(second);
+    assert.ok(areInSync(harness));
     const stored = harness.node(1).placementOf(bytes('@db0/functions')).owners;
     const down = stored.filter((id) => id !== 'n1').slice(0, 2);
     const key = nameWith(

@@ -200,6 +200,8 @@ test('a lease whose node detects a freeze between two rounds gets a new expiry t
     }
     await world.sleep(0.6 * second);
     await ask(2, 'INCR key');
+    // The refusals of the first round reveal the freeze. If they were lost, the second round would race with the request's timeout.
+    for (const number of [2, 3]) cluster.network.block(id(number), id(1), 'hold');
     const reply = ask(1, 'SET lock first NX PX 5000');
     await world.sleep(20_000);
     cluster.network.heal();
