@@ -10,7 +10,17 @@ import path from 'node:path';
 import type { Mutation } from './mutation.ts';
 
 export const repository = path.join(import.meta.dirname, '../..');
-const copied = ['package.json', 'tsconfig.json', 'nodes.json', 'bin', 'docs', 'scripts', 'src', 'test'];
+const copied = [
+  'package.json',
+  'tsconfig.json',
+  'nodes.json',
+  'bin',
+  'deploy',
+  'docs',
+  'scripts',
+  'src',
+  'test',
+];
 
 /** The number of times that a mutation's `find` text occurs in its file. Any count other than 1 means that the mutation is out of date. */
 export function occurrences(mutation: Mutation, root: string = repository): number {

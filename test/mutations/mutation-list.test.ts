@@ -15,12 +15,12 @@ test('every safety line is still in its file, exactly once', () => {
   );
 });
 
-test('every mutation changes its file, has a unique name, and lists the checks that must catch it', () => {
+test('every mutation changes its file, has a unique name, and lists a test file that must catch it', () => {
   assert.ok(mutations.length >= 30);
   assert.equal(new Set(mutations.map(({ name }) => name)).size, mutations.length);
-  for (const { name, find, replace, tests = [], seeds } of mutations) {
+  for (const { name, find, replace, tests } of mutations) {
     assert.notEqual(find, replace, name);
-    assert.ok(tests.length > 0 || seeds !== undefined, name);
+    assert.ok(tests.length > 0, `${name} names no test file`);
     for (const file of tests) assert.ok(existsSync(path.join(repository, file)), `${name}: ${file}`);
   }
 });

@@ -15,8 +15,8 @@ export interface Mutation {
   /** The text to replace. It must occur exactly once in the file. */
   readonly find: string;
   readonly replace: string;
-  /** The test files to run. At least one must fail. */
-  readonly tests?: readonly string[];
-  /** The simulator seeds to run. At least one must fail. They are fixed, because a random seed would find the fault only by chance. */
+  /** The test files to run. At least one must fail. The gate runs each of them whole, so name the cheapest. */
+  readonly tests: readonly string[];
+  /** Simulator seeds to run if no test file fails. They are fixed, because a random seed would find the fault only by chance. */
   readonly seeds?: { readonly from: number; readonly count: number };
 }

@@ -6,7 +6,7 @@
  *
  *     --only NAME        the mutations whose name contains NAME; can be repeated
  *     --since COMMIT     the mutations of the files that differ from COMMIT
- *     --timeout SECONDS  the limit for each test file; 60 by default
+ *     --timeout SECONDS  the limit for each test file; 60 by default. An end-to-end file gets the limit of one wait in addition
  *     --list             prints the names of the selected mutations, and runs nothing
  */
 

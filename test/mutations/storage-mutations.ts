@@ -14,6 +14,7 @@ export const storageMutations: readonly Mutation[] = [
     find: `if (this.#options.durability.mode === 'always') await this.#commit(segment, offset + batch.bytes);
       else this.#syncLater();`,
     replace: 'this.#syncLater();',
+    tests: ['src/storage/log/group-commit.test.ts'],
     seeds: { from: 5, count: 6 },
   },
   {
