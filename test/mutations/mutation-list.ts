@@ -1,4 +1,4 @@
-/** All mutations. Each disables a line that enforces a guarantee, and lists the tests or simulator seeds that must then fail. */
+/** All mutations. Each disables a line that enforces a guarantee, and lists the tests that must then fail. */
 
 import { accessMutations } from './access-mutations.ts';
 import { backupMutations } from './backup-mutations.ts';
@@ -49,6 +49,7 @@ import { transactionMutations } from './transaction-mutations.ts';
 import { storageMutations } from './storage-mutations.ts';
 import { streamMutations } from './stream-mutations.ts';
 import { batchMutations } from './batch-mutations.ts';
+import { wiringMutations } from './wiring-mutations.ts';
 import { workerMutations } from './worker-mutations.ts';
 
 export const mutations: readonly Mutation[] = [
@@ -101,4 +102,5 @@ export const mutations: readonly Mutation[] = [
   ...batchMutations,
   ...workerMutations,
   ...overloadMutations,
+  ...wiringMutations,
 ];
