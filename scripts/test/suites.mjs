@@ -11,17 +11,23 @@ import path from 'node:path';
 
 /** @typedef {'node' | 'system' | 'all'} Scope the tests of `make test`, of `make test-system`, or of both */
 
-/** The globs of each suite. Slow files come first, so that all test processes finish at about the same time. */
+/**
+ * The globs of each suite. Slow files come first, so that all test processes finish at about the same time. A file that starts nodes as
+ * processes belongs to `e2e`.
+ */
 const suites = {
   unit: [
-    'test/!(e2e)/**/*.test.ts',
+    'test/!(e2e|docker|package)/**/*.test.ts',
+    'test/package/scripts.test.ts',
     'src/sim/**/*.test.ts',
     'src/**/*.test.ts',
     'benchmark/!(e2e)/**/*.test.ts',
   ],
   e2e: [
     'benchmark/e2e/*.test.ts',
-    'test/e2e/{applications,client-failover,high-availability,lifecycle,members,old-disk,real-faults,redis-paths,runbooks,upgrade}.test.ts',
+    'test/e2e/{applications,client-failover,high-availability,lifecycle,members,old-disk,real-faults,redis-paths,runbooks,upgrade,upgrade-from-older}.test.ts',
+    'test/package/!(scripts).test.ts',
+    'test/docker/*.test.ts',
     'test/e2e/**/*.test.ts',
   ],
 };
@@ -34,10 +40,10 @@ const smokeFiles = [
   'test/e2e/{client-routes,openapi,refusals,released-data,replica-down,sentinel-port,test-cluster,works-with}.test.ts',
 ];
 
-/** The other files of which no test belongs to `make test`, by the reason. */
+/** The unit test files of which no test belongs to `make test`, by the reason. */
 const systemFiles = {
   'earlier releases': ['test/simulation/{previous-release,node-versions}.test.ts'],
-  packaging: ['test/{deploy,docker}/*.test.ts', 'test/package/!(scripts).test.ts'],
+  deployment: ['test/deploy/*.test.ts'],
   'the exhaustive model': ['test/model/model.test.ts'],
 };
 
@@ -57,11 +63,19 @@ export function listSuite(suite, scope) {
   const listed = new Set(expandGlobs(Object.values(systemFiles).flat()));
   return files.filter((file) => {
     const source = readFileSync(path.join(root, file), 'utf8');
-    const needsSystem = listed.has(file) || (!file.startsWith('src/') && systemNeedPattern.test(source));
-    const isInShortRun = suite === 'e2e' ? smoke.has(file) : !needsSystem;
+    const needsSystem = listed.has(file) || systemNeedPattern.test(source);
+    const isInShortRun = suite === 'e2e' ? smoke.has(file) : file.startsWith('src/') || !needsSystem;
     if (scope === 'node') return isInShortRun;
     return !isInShortRun || needsSystem || slowTitle.test(source) || /^import .*\/sweeps\.ts/m.test(source);
   });
+}
+
+/**
+ * Whether a file is in the suite `e2e`.
+ * @param {string} file
+ */
+export function isEndToEnd(file) {
+  return suites.e2e.some((glob) => path.matchesGlob(path.relative(root, file), glob));
 }
 
 /** @param {readonly string[]} globs */

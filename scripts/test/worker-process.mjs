@@ -9,9 +9,13 @@ import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { Socket } from 'node:net';
 import path from 'node:path';
+import timers from 'node:timers';
 import { pathToFileURL } from 'node:url';
 
 import fc from 'fast-check';
+
+import { describePendingTimers, installSteadyClock, runningFile } from './steady-clock.mjs';
+import { isEndToEnd } from './suites.mjs';
 
 // Fix the seed of property-based tests, so that failures are reproducible. `node --test FILE` uses a new seed each time.
 fc.configureGlobal({ seed: 1 });
@@ -46,14 +50,18 @@ process.on('exit', () => {
   process.exitCode = 1;
 });
 
-for (let file = await nextFile(); file !== undefined; file = await nextFile()) {
+const firstFile = await nextFile();
+// An end-to-end test has its process to itself. It waits for other processes, so it keeps the real clock.
+if (firstFile !== undefined && !isEndToEnd(firstFile)) installSteadyClock();
+
+for (let file = firstFile; file !== undefined; file = await nextFile()) {
   current = file;
-  const watchdog = setTimeout(() => process.exit(1), fileTimeoutMs);
+  const watchdog = timers.setTimeout(() => process.exit(1), fileTimeoutMs);
   await new Promise((resolve) => {
     void suite(file, async () => {
       after(resolve);
       try {
-        await import(pathToFileURL(path.resolve(file)).href);
+        await runningFile.run(file, () => import(pathToFileURL(path.resolve(file)).href));
       } catch (error) {
         test('the file loads', () => {
           throw error;
@@ -62,12 +70,13 @@ for (let file = await nextFile(); file !== undefined; file = await nextFile()) {
       asyncHook?.disable();
     });
   });
-  clearTimeout(watchdog);
+  timers.clearTimeout(watchdog);
   asyncHook?.enable();
   current = undefined;
 }
 process.disconnect?.();
-// A handle that a test leaves open, such as a client that keeps reconnecting, would keep this process alive forever.
+// A handle that a test leaves open, such as a client that keeps reconnecting, would keep this process alive forever. The grace
+// period runs on the tests' clock, so that a timer which a test has left behind expires within it on a slow machine too.
 setTimeout(() => {
   // An idle connection does no harm, so it is only reported. Anything else that keeps the process alive fails the run.
   for (const socket of listOpenSockets()) {
@@ -75,7 +84,8 @@ setTimeout(() => {
     socket.unref();
   }
   setTimeout(() => {
-    console.error('✘ a test has left something open:', process.getActiveResourcesInfo().join(', '));
+    const open = [...process.getActiveResourcesInfo(), ...describePendingTimers()];
+    console.error('✘ a test has left something open:', open.join(', '));
     process.exit(1);
   }, 1_000).unref();
 }, openHandlesGraceMs).unref();

@@ -5,7 +5,9 @@ import { test } from 'node:test';
 import { ProcessMeter } from './process-meter.ts';
 import { SystemClock } from './system-clock.ts';
 
-test('the meter reports memory, disk space, and the longest event-loop delay of each second [slow]', async () => {
+test('the meter reports memory, disk space, and the longest event-loop delay of each second [slow]', async (t) => {
+  // The test blocks the event loop for real time, which the runner's steady clock would not count.
+  t.mock.method(performance, 'now', () => process.uptime() * 1_000);
   const clock = new SystemClock();
   const createdMs = clock.monotonicNow();
   const meter = new ProcessMeter({ clock, directory: tmpdir() });
