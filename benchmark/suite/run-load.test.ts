@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { RequestListener } from 'node:http';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 
 import { fill } from './fill.ts';
 import type { LoadSpec } from './load-spec.ts';
@@ -38,6 +38,11 @@ function memoryServer(): { listener: RequestListener; seen: string[] } {
     });
   };
   return { listener, seen };
+}
+
+/** Makes each gap between the arrivals of an open loop exactly the mean gap. */
+function spaceArrivalsEvenly(t: TestContext): void {
+  t.mock.method(Math, 'random', () => 1 - 1 / Math.E);
 }
 
 test('filling puts every key once', async () => {
@@ -97,7 +102,8 @@ test('an operation that takes longer than the run counts anyway', async () => {
   });
 });
 
-test('in an open loop a stall counts against every operation that was scheduled meanwhile', async () => {
+test('in an open loop a stall counts against every operation that was scheduled meanwhile', async (t) => {
+  spaceArrivalsEvenly(t);
   const stallMs = 200;
   const perSecond = 500;
   let stalledUntilMs = 0;
@@ -116,15 +122,15 @@ test('in an open loop a stall counts against every operation that was scheduled 
     assert.deepEqual(report.problems, {});
     const slow = report.latencies.get('read');
     assert.ok(slow !== undefined && report.lateness !== undefined);
-    // Four connections could report only four slow requests. About fifty were scheduled for the first half of the stall; with random
-    // arrivals at least 25, except once in ten thousand runs.
+    // Four connections could report only four slow requests. Fifty were scheduled for the first half of the stall.
     const us = slow.percentile(100 * (1 - 25 / slow.count));
     assert.ok(us > (stallMs / 2) * 1_000, `${us} µs`);
     assert.ok(report.backlogMax >= 25);
   });
 });
 
-test('in an open loop, operations that the load generator starts late count from their scheduled time [slow]', async () => {
+test('in an open loop, operations that the load generator starts late count from their scheduled time [slow]', async (t) => {
+  spaceArrivalsEvenly(t);
   const blockMs = 600;
   let isBlocked = false;
   const listener: RequestListener = (_request, response) => {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { gzipSync } from 'node:zlib';
 
-import { runCommand, type CommandResult } from '../../../test/e2e/run-command.ts';
+import { startCommand, type CommandResult } from '../../../test/e2e/run-command.ts';
 import { temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 import { multibulk, startRedisHarness, type RedisHarness } from '../../../test/support/redis/test-harness.ts';
@@ -16,12 +16,15 @@ interface ImportFixture {
   readonly run: (argument: string, input?: Buffer) => Promise<CommandResult>;
 }
 
+/** Stops the command's monotonic clock, because an import that takes two seconds prints its progress. */
+const nodeOptions = ['--import=data:text/javascript,performance.now=()=>0'];
+
 async function setUpImport(t: TestContext): Promise<ImportFixture> {
   const redis = await startRedisHarness(t);
   const http = await startHarness(t, { node: redis.node });
   http.acceptRedis = (socket) => redis.frontend.accept(socket);
   const run = (argument: string, input: Buffer = Buffer.alloc(0)): Promise<CommandResult> =>
-    runCommand(['import', argument, '--addr', `127.0.0.1:${http.port}`], { input });
+    startCommand(['import', argument, '--addr', `127.0.0.1:${http.port}`], { input, nodeOptions }).result;
   return { redis, folder: await temporaryFolder(t), run };
 }
 

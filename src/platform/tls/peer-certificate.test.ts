@@ -12,7 +12,8 @@ import {
 import { nodeId } from '../../../test/support/platform/transport-contract-raw-peer.ts';
 import { certificateFiles } from '../../../test/support/platform/transport-contract-tls.ts';
 
-const nowMs = Date.now();
+/** A fixed date, because the CA certificate `short-ca` expires in 2036. */
+const nowMs = Date.UTC(2027, 0);
 
 type PeerTexts = CredentialPems & { readonly ca: string };
 

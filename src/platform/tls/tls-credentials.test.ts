@@ -16,13 +16,13 @@ before(async () => {
 });
 after(() => rm(folder, { recursive: true }));
 
-/** A clock that tests can set forward, and whose wall time they can set too. */
+/** A clock that tests can set forward. Its wall time is a fixed date, which they can shift. */
 class ManualClock extends SystemClock {
   aheadMs = 0;
   wallAheadMs = 0;
 
   override wallNow(): number {
-    return super.wallNow() + this.wallAheadMs;
+    return Date.UTC(2027, 0) + this.wallAheadMs;
   }
 
   override monotonicNow(): number {

@@ -1,5 +1,13 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, readdirSync, readlinkSync, rmdirSync, utimesSync, writeFileSync } from 'node:fs';
+import {
+  mkdirSync,
+  readdirSync,
+  readlinkSync,
+  rmdirSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import { basename, join } from 'node:path';
 import { test } from 'node:test';
 
@@ -114,6 +122,7 @@ test('the empty folder of a backup that was killed before it copied anything is 
   const finished = await begin(folder, day(1));
   await finish(finished, { id: shop });
   for (const backup of [killed, finished]) utimesSync(backup, 1, 1);
+  context.mock.method(Date, 'now', () => statSync(waiting).mtimeMs + 1_000);
   assert.deepEqual(await series.removeInterruptedBackups(), [killed]);
   assert.deepEqual(readdirSync(folder).toSorted(), [basename(waiting), day(1)]);
 });
