@@ -1,0 +1,104 @@
+/**
+ * Nodes of an earlier release are replaced one by one while clients continue: a member joins in the middle, one node goes back to the
+ * earlier release, and then all get the current one. Only then does the compatibility level rise, and the earlier release is refused.
+ * A release of the current level can still be rolled back to.
+ */
+
+import assert from 'node:assert/strict';
+import { rm } from 'node:fs/promises';
+import { test, type TestContext } from 'node:test';
+
+import { formatAddress } from '../../src/program/address.ts';
+import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
+import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
+import { firstLevel, featureLevels, latestLevel } from '../../src/core/ring/cluster-level.ts';
+import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
+import type { Release } from '../support/releases/release-list.ts';
+import { until } from '../support/wait.ts';
+import { BusyClients, siblingPrefix } from './busy-clients.ts';
+import { clusterPage, isAtLatestLevel } from './placement-check.ts';
+import { listFolderContent } from './folder-content.ts';
+import { mainPath, runCommand } from './run-command.ts';
+import { serveArgs } from './serve-process.ts';
+
+/** Declares the test of an upgrade from `release`. */
+export function testUpgradeFrom(release: Release): void {
+  test(
+    `clients continue while nodes of ${release.commit} are upgraded one by one, and one is rolled back`,
+    { skip: withoutRelease(release) },
+    (t) => upgradeFrom(release, t),
+  );
+}
+
+async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
+  const { main: former, folder } = await extractPreviousProgram(release);
+  t.after(() => rm(folder, { recursive: true, force: true }));
+  const hasTransactions = release.level >= featureLevels.transactions;
+  // Under sloppy quorums a read may miss a write whose hint is in flight.
+  const settings = {
+    quorumMode: 'strict',
+    siblings: [siblingPrefix],
+    ...(hasTransactions && { groups: ['{}'] }),
+  };
+  const cluster = await TemporaryCluster.create({ nodes: 3, settings });
+  t.after(() => cluster.remove());
+  const location = ['--config', cluster.local.configPath, '--data-dir', cluster.local.dataRoot];
+  const run = async (main: string, ...words: readonly string[]): Promise<void> => {
+    const { code, stdout, stderr } = await runCommand([...words, ...location], { main });
+    assert.equal(code, 0, `${words.join(' ')}: ${stdout}${stderr}`);
+  };
+
+  await run(former, 'up');
+  const node = cluster.client('n2');
+  const isAt = (level: number) => async (): Promise<boolean> => (await clusterPage(node)).level === level;
+  // A release of compatibility level 1 does not report its level.
+  if (release.level > firstLevel) await until(isAt(release.level));
+  const ports = cluster.nodes.map(({ address }) => address.port);
+  const clients = await BusyClients.start(ports, { hasTransactions });
+  t.after(() => clients.close());
+  await clients.goOn();
+  await run(mainPath, 'restart', 'n1', '--rolling');
+  await clients.goOn();
+
+  await run(mainPath, 'start', 'n4', '--join');
+  const { version } = await clusterPage(node);
+  const reply = await node.request('POST', '/cluster/apply', Buffer.from(JSON.stringify({ version })));
+  assert.ok(hasStatus(reply, 202), formatStatus(reply));
+  const hasJoined = async (): Promise<boolean> => {
+    const { changing, members } = await clusterPage(node);
+    return !changing && members.every(({ owns }) => owns > 0);
+  };
+  await until(hasJoined, 'n4 owns nothing');
+  await cluster.reloadMembers();
+
+  await run(mainPath, 'restart', 'n2', '--rolling');
+  await clients.goOn();
+  await run(former, 'restart', 'n1', '--rolling');
+  await clients.goOn();
+  const change = ['settings', '--siblings', `${siblingPrefix},more/`];
+  assert.equal((await clusterPage(node)).level, release.level);
+  if (release.level < featureLevels.sharedSettings) {
+    const early = await runCommand([...change, '--addr', formatAddress(cluster.node('n2').address)], {
+      main: mainPath,
+    });
+    assert.match(early.stderr, /settings can be changed once all members run this version/);
+  }
+  await run(mainPath, 'restart', 'n1', 'n3', '--rolling');
+  await until(() => isAtLatestLevel(node), 'all nodes are upgraded, and the level does not rise');
+  await run(mainPath, ...change);
+  await clients.goOn();
+  if (release.level === latestLevel) {
+    await run(former, 'restart', 'n1', '--rolling');
+    await clients.goOn();
+    return await clients.end();
+  }
+  await clients.end();
+
+  assert.equal(await cluster.stop('n1'), 'stopped');
+  const data = cluster.dataDirectory('n1');
+  const before = await listFolderContent(data);
+  const { code, stderr } = await runCommand(serveArgs(cluster, 'n1'), { main: former });
+  assert.notEqual(code, 0);
+  assert.match(stderr, /newer version has written .*nothing was changed|format \d+.*start a newer one/);
+  assert.deepEqual(await listFolderContent(data), before);
+}
