@@ -11,7 +11,7 @@ permissions:
 jobs:
   package:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
         with:
@@ -20,7 +20,7 @@ jobs:
       - uses: ./.github/actions/prepare
       - name: The tag names the version of the package
         run: test "$GITHUB_REF_NAME" = "v$(node --print 'require("./package.json").version')"
-      - run: .ci/run
+      - run: .ci/run --full
       - name: Build the package and the chart
         run: |
           mkdir release

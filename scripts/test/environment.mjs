@@ -28,6 +28,11 @@ export function testScope() {
   return scope === 'node' || scope === 'system' ? scope : 'all';
 }
 
+/** Whether this run is a part of `.ci/run` without `--full` (`gate.mjs`). */
+export function isInGate() {
+  return process.env['MINI_DYNAMO_GATE'] === '1';
+}
+
 /** Browsers in order of preference. The headless shell uses half as much CPU time, because the others also render invisible windows. */
 export const browsers = ['chromium-headless-shell', 'google-chrome', 'chromium'];
 

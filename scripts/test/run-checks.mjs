@@ -16,7 +16,7 @@ import { constants, setPriority, tmpdir } from 'node:os';
 import path from 'node:path';
 import { parseArgs, stripVTControlCharacters } from 'node:util';
 import { isSupported, npmCommand, tooOldMessage } from '../../bin/runtime.mjs';
-import { deferredReason, isInContinuousIntegration, unsupportedPrefix } from './environment.mjs';
+import { deferredReason, isInContinuousIntegration, isInGate, unsupportedPrefix } from './environment.mjs';
 import { readEvents } from './event-log.mjs';
 import { slowTitle } from './suites.mjs';
 
@@ -31,15 +31,20 @@ const { values, positionals: requestedStages } = parseArgs({
   allowPositionals: true,
 });
 const scope = (values.all && 'all') || (values.system && 'system') || 'node';
-/** The stages, which all run concurrently. Only outside `make test` does lint have the rules that need types. */
+/** The stages, which all run concurrently. Only outside `make test` does lint have the rules that need types, so the gate runs it there. */
 const stages = values.quick
   ? ['fmtcheck', 'typecheck', 'test:store']
-  : [...(scope === 'system' ? [] : ['fmtcheck', 'typecheck']), 'lint', 'test:unit', 'test:e2e'];
+  : [
+      ...(scope === 'system' ? [] : ['fmtcheck', 'typecheck']),
+      ...(scope === 'node' && isInGate() ? [] : ['lint']),
+      'test:unit',
+      'test:e2e',
+    ];
 /**
- * Stages that run at low CPU priority, so that they do not starve the end-to-end tests of timeouts and failover. `make test` has none: on a
- * busy machine, they would hardly run at all.
+ * Stages that run at low CPU priority, so that they do not starve the end-to-end tests of timeouts and failover. `make test` and the gate
+ * have none: on a busy machine, they would hardly run at all.
  */
-const background = scope === 'node' ? [] : stages.filter((stage) => stage !== 'test:e2e');
+const background = scope === 'node' || isInGate() ? [] : stages.filter((stage) => stage !== 'test:e2e');
 if (!isSupported(process.versions.node)) {
   console.error(tooOldMessage(process.versions.node));
   process.exit(1);

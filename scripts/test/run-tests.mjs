@@ -4,7 +4,8 @@
  *
  * The CLI is bundled first, since many tests start it.
  *
- * Failed files are not retried. `--end-to-end` gives each file its own process. Without globs, the files are those of `suites.mjs`.
+ * Failed files are not retried. `--end-to-end` gives each file its own process. Without globs, the files are those of `suites.mjs`,
+ * or of `gate.mjs`.
  *
  * With `COSTS=1` in the environment, a table shows how many seconds of CPU time each file took.
  */
@@ -16,7 +17,7 @@ import { availableParallelism } from 'node:os';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
 import { bundleCli } from '../build/bundle-cli.mjs';
-import { testScope } from './environment.mjs';
+import { isInGate, testScope } from './environment.mjs';
 import { logEvent } from './event-log.mjs';
 import { listSuite, slowTitle } from './suites.mjs';
 
@@ -28,11 +29,13 @@ const isShortRun = testScope() === 'node';
 /** Maximum test files per process. Processes are reused because each spends seconds on loading and compiling what all tests need. */
 const filesPerProcessMax = (values['end-to-end'] && 1) || (isShortRun ? Infinity : 120);
 const processes = Math.min(availableParallelism(), 4);
+// The gate's list loads all mutations, so it is imported only where it is needed.
+const listFiles = isInGate() ? (await import('./gate.mjs')).listGateSuite : listSuite;
 /** The files that no process has taken yet. */
 const queue =
   positionals.length > 0
     ? [...new Set(positionals.flatMap((glob) => globSync(glob).toSorted()))]
-    : listSuite(values['end-to-end'] ? 'e2e' : 'unit', testScope());
+    : listFiles(values['end-to-end'] ? 'e2e' : 'unit', testScope());
 if (queue.length === 0) throw new Error('no test file matches');
 for (const file of queue) logEvent({ kind: 'queued', file });
 const execArgv = ['spec', new URL('event-log.mjs', import.meta.url).href].flatMap((reporter) => [
@@ -49,8 +52,8 @@ const environment = {
   ...process.env,
   NODE_OPTIONS: await bundleCli(),
   MINI_DYNAMO_SWEEPS: isShortRun ? 'sample' : 'full',
-  // Only end-to-end files are divided between the scopes by their needs.
-  MINI_DYNAMO_TESTS: values['end-to-end'] ? testScope() : 'all',
+  // Some tests run this script themselves.
+  MINI_DYNAMO_GATE: undefined,
 };
 
 /** CPU time by file. @type {Map<string, number>} */

@@ -30,8 +30,17 @@ export interface JobOptions {
 type JobTraits = Omit<Job, 'name' | 'command'>;
 
 export function listJobs(options: JobOptions): readonly Job[] {
-  return [...listSimulatorJobs(options), ...listFaultJobs(options), ...listUserJobs(options)];
+  return [...listSimulatorJobs(options), ...listFaultJobs(options), ...listUserJobs(options), ...checkJobs];
 }
+
+const checkJobs = defineJobs(
+  { minutesMax: 180, needsRoot: true },
+  {
+    'checks/full': '.ci/run --full',
+    'checks/fast-clock': 'node test/nightly/fast-clock.ts',
+    'checks/gate-cost': 'node test/nightly/gate-cost.ts',
+  },
+);
 
 function listSimulatorJobs({ seed, seeds, since }: JobOptions): readonly Job[] {
   const sweep = (count: number, file: string): string =>

@@ -25,8 +25,9 @@ function check(
   const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-checks-'));
   try {
     writeFileSync(path.join(folder, 'one.test.mjs'), imports + source);
-    const command = `node "${path.join(scripts, 'run-tests.mjs')}" --end-to-end "*.test.mjs"`;
-    writeFileSync(path.join(folder, 'package.json'), JSON.stringify({ scripts: { 'test:e2e': command } }));
+    const command = `node "${path.join(scripts, 'run-tests.mjs')}" "*.test.mjs"`;
+    const stages = { 'test:unit': command, 'test:e2e': `${command} --end-to-end` };
+    writeFileSync(path.join(folder, 'package.json'), JSON.stringify({ scripts: stages }));
     const { status, stdout, stderr } = spawnSync(
       process.execPath,
       [path.join(scripts, 'run-checks.mjs'), 'test:e2e', ...flags],
@@ -82,6 +83,13 @@ test('make test leaves a test that needs a program to make test-system, and prin
     said,
     /^running test:e2e\n( *\d+ s: .*\n)*\n✔ test:e2e .*\nmake test-system runs .*\n1 passed, 0 failed\n$/,
   );
+});
+
+test('make test leaves a unit test that needs a program to make test-system, in CI too', () => {
+  const source = `test('needs it', { skip: withoutProgram('no-such-program') }, () => assert.fail());`;
+  const { code, said } = check(source, { CI: 'true' }, 'test:unit');
+  assert.equal(code, 0, said);
+  assert.match(said, /\n✔ test:unit /);
 });
 
 test('CI accepts only skips that the platform forces [slow]', () => {

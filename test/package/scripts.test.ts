@@ -8,7 +8,8 @@ import { test } from 'node:test';
 import manifest from '../../package.json' with { type: 'json' };
 import runtime from '../../runtime/package.json' with { type: 'json' };
 import { rewritePlugin } from '../../scripts/build/bundle-cli.mjs';
-import { listSuite, slowTitle } from '../../scripts/test/suites.mjs';
+import { gateFiles, listGateSuite, nightlyFiles } from '../../scripts/test/gate.mjs';
+import { isEndToEnd, listSuite, slowTitle } from '../../scripts/test/suites.mjs';
 import tooling from '../../tooling/package.json' with { type: 'json' };
 
 const repository = path.join(import.meta.dirname, '../..');
@@ -69,6 +70,31 @@ test('make test and make test-system together run every test file, and make test
     [],
   );
   assert.ok(filesOf('system').includes('src/sim/regressions/regressions.test.ts'), 'sweeps run in full');
+});
+
+test('the gate runs each file of make test and of its own list once, and none that can fail by chance', () => {
+  const listBoth = (list: typeof listSuite, scope: 'node' | 'system'): string[] => [
+    ...list('unit', scope),
+    ...list('e2e', scope),
+  ];
+  const run = [...listBoth(listGateSuite, 'node'), ...listBoth(listGateSuite, 'system')];
+  assert.deepEqual(run.toSorted(), [...new Set([...listBoth(listSuite, 'node'), ...gateFiles])].toSorted());
+  const systemFiles = listBoth(listSuite, 'system');
+  assert.deepEqual(
+    listBoth(listGateSuite, 'node').filter((file) => gateFiles.has(file) && systemFiles.includes(file)),
+    [],
+    'the slow tests of these files are left out',
+  );
+  for (const file of Object.values(nightlyFiles).flat())
+    assert.ok(systemFiles.includes(file) && !run.includes(file), file);
+});
+
+test('only the end-to-end files keep the real clock', () => {
+  const files = [...listSuite('unit', 'all'), ...listSuite('e2e', 'all')];
+  assert.deepEqual(
+    files.filter((file) => isEndToEnd(path.join(repository, file))),
+    listSuite('e2e', 'all'),
+  );
 });
 
 test('every tag of a slow test is in a file that make test-system runs', () => {
