@@ -32,7 +32,11 @@ export const gateFiles = new Set([
 
 /** The files that can fail by chance, by the reason. Only `.ci/run --full` runs them, so no mutation may name one. */
 export const nightlyFiles = {
-  'a new random seed in each run': ['test/e2e/real-faults.test.ts'],
+  'a new random seed in each run': [
+    'test/e2e/real-faults.test.ts',
+    'benchmark/e2e/programs.test.ts',
+    'benchmark/e2e/suite.test.ts',
+  ],
   'counts that a garbage collection can spoil': ['test/e2e/cost-per-operation.test.ts'],
 };
 
