@@ -20,6 +20,9 @@ import { clusterPage, isAtLatestLevel } from './placement-check.ts';
 import { listFolderContent } from './folder-content.ts';
 import { mainPath, runCommand } from './run-command.ts';
 import { serveArgs } from './serve-process.ts';
+import { moderateTiming, waitTimeoutMs } from './wait-timeout.ts';
+
+const patiently = ['--wait', String(waitTimeoutMs / 1000)];
 
 /** Declares the test of an upgrade from `release`. */
 export function testUpgradeFrom(release: Release): void {
@@ -38,6 +41,7 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
   const settings = {
     quorumMode: 'strict',
     siblings: [siblingPrefix],
+    timing: moderateTiming,
     ...(hasTransactions && { groups: ['{}'] }),
   };
   const cluster = await TemporaryCluster.create({ nodes: 3, settings });
@@ -48,7 +52,9 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
     assert.equal(code, 0, `${words.join(' ')}: ${stdout}${stderr}`);
   };
 
-  await run(former, 'up');
+  await run(former, 'up', ...patiently);
+  // Earlier releases lack fields that this wait reads.
+  if (release.level >= featureLevels.clusterIds) await cluster.waitUntilSettled();
   const node = cluster.client('n2');
   const isAt = (level: number) => async (): Promise<boolean> => (await clusterPage(node)).level === level;
   // A release of compatibility level 1 does not report its level.
@@ -60,7 +66,7 @@ async function upgradeFrom(release: Release, t: TestContext): Promise<void> {
   await run(mainPath, 'restart', 'n1', '--rolling');
   await clients.goOn();
 
-  await run(mainPath, 'start', 'n4', '--join');
+  await run(mainPath, 'start', 'n4', '--join', ...patiently);
   const { version } = await clusterPage(node);
   const reply = await node.request('POST', '/cluster/apply', Buffer.from(JSON.stringify({ version })));
   assert.ok(hasStatus(reply, 202), formatStatus(reply));

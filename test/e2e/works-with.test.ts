@@ -42,7 +42,7 @@ import { computeRedisLimits } from '../../src/frontends/redis/redis-limits.ts';
 import { RequestParser } from '../../src/frontends/redis/protocol/request-parser.ts';
 import { until } from '../support/wait.ts';
 import { openChat } from './chat-server.ts';
-import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
+import { moderateTiming, waitTimeoutMs } from './wait-timeout.ts';
 
 const host = '127.0.0.1';
 const page = new URL('../../docs/guides/compatible-packages.md', import.meta.url);
@@ -363,7 +363,7 @@ const jobs: readonly Job[] = [
 test('packages for Redis do their job on two nodes, and docs/guides/compatible-packages.md lists them', async (context) => {
   const cluster = await TemporaryCluster.create({
     nodes: 3,
-    settings: { timing: patientTiming, groups: ['{}', 'bull:'] },
+    settings: { timing: moderateTiming, groups: ['{}', 'bull:'] },
   });
   context.after(() => cluster.remove());
   await cluster.start();

@@ -6,14 +6,14 @@ import { test } from 'node:test';
 import { StoreError } from '../../src/client/client.ts';
 import { startCluster } from '../../src/testing/test-cluster.ts';
 import { runCommand } from './run-command.ts';
-import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
+import { moderateTiming, waitTimeoutMs } from './wait-timeout.ts';
 
 function toOutcome(error: unknown): string {
   return error instanceof StoreError ? String(error.outcome) : String(error);
 }
 
 test('w = 3 succeeds on three nodes, and ends as unknown on two', async (t) => {
-  const cluster = await startCluster({ settings: { groups: ['{}'], timing: patientTiming } });
+  const cluster = await startCluster({ settings: { groups: ['{}'], timing: moderateTiming } });
   t.after(() => cluster.close());
   const db = cluster.client('n1', { timeoutMs: waitTimeoutMs });
   const run = async (...words: string[]): Promise<string> => {
