@@ -12,7 +12,8 @@ import os from 'node:os';
 import timers from 'node:timers';
 import promises from 'node:timers/promises';
 
-const stepMsMax = 2;
+/** Just above the resolution of the system's timers, so that the clock of an idle process keeps the real time. */
+const stepMsMax = process.platform === 'win32' ? 16 : 2;
 /** Each reading advances the clock a little, so that a loop which waits for the clock ends. */
 const readingMs = 0.001;
 /** The longest delay of Node's timers. A longer or invalid one means 1 ms. */
@@ -115,6 +116,15 @@ class SteadyTimer {
     return this.#handle.hasRef();
   }
 
+  /** The id, which `clearTimeout` accepts in place of the timer. */
+  [Symbol.toPrimitive]() {
+    return Number(this.#handle);
+  }
+
+  [Symbol.dispose]() {
+    this.close();
+  }
+
   describe() {
     return `a timer of ${this.#delayMs} ms from ${this.#file}`;
   }
@@ -150,8 +160,12 @@ function createStarter({ repeats }) {
   return (callback, delayMs, ...args) => new SteadyTimer(() => callback(...args), { delayMs, repeats });
 }
 
-/** @param {SteadyTimer | NodeJS.Timeout | undefined} timer */
-function clear(timer) {
+/** @param {SteadyTimer | NodeJS.Timeout | number | undefined} timerOrId */
+function clear(timerOrId) {
+  const timer =
+    typeof timerOrId === 'number'
+      ? ([...pending].find((candidate) => Number(candidate) === timerOrId) ?? timerOrId)
+      : timerOrId;
   if (timer instanceof SteadyTimer) timer.close();
   else real.clearTimeout(timer);
 }

@@ -35,6 +35,8 @@ test('timers fire in the order of their deadlines, with their arguments and thei
   context.run('late', () => setTimeout(record, 4, 'second'));
   context.run('early', () => setTimeout(record, 3, 'first'));
   clearTimeout(setTimeout(record, 1, 'cleared'));
+  clearTimeout(Number(setTimeout(record, 1, 'cleared by its id')));
+  setTimeout(record, 1, 'disposed')[Symbol.dispose]();
   await sleep(5);
   assert.deepEqual(fired, ['first early', 'second late']);
 });
