@@ -19,7 +19,7 @@ import { parseArgs } from 'node:util';
 import { bundleCli } from '../build/bundle-cli.mjs';
 import { isInGate, testScope } from './environment.mjs';
 import { logEvent } from './event-log.mjs';
-import { listSuite, slowTitle } from './suites.mjs';
+import { isEndToEnd, listSuite, slowTitle } from './suites.mjs';
 
 const { values, positionals } = parseArgs({
   options: { 'end-to-end': { type: 'boolean', default: false } },
@@ -37,6 +37,9 @@ const queue =
     ? [...new Set(positionals.flatMap((glob) => globSync(glob).toSorted()))]
     : listFiles(values['end-to-end'] ? 'e2e' : 'unit', testScope());
 if (queue.length === 0) throw new Error('no test file matches');
+// A process keeps the clock that its first file needs.
+if (filesPerProcessMax > 1 && new Set(queue.map(isEndToEnd)).size > 1)
+  throw new Error('unit and end-to-end files cannot share a process: pass --end-to-end');
 for (const file of queue) logEvent({ kind: 'queued', file });
 const execArgv = ['spec', new URL('event-log.mjs', import.meta.url).href].flatMap((reporter) => [
   `--test-reporter=${reporter}`,

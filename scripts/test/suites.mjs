@@ -12,8 +12,8 @@ import path from 'node:path';
 /** @typedef {'node' | 'system' | 'all'} Scope the tests of `make test`, of `make test-system`, or of both */
 
 /**
- * The globs of each suite. Slow files come first, so that all test processes finish at about the same time. A file that starts nodes as
- * processes belongs to `e2e`.
+ * The globs of each suite. Slow files come first, so that all test processes finish at about the same time. Each file of `e2e` has its own
+ * process, the real clock and the normal CPU priority.
  */
 const suites = {
   unit: [

@@ -51,7 +51,7 @@ process.on('exit', () => {
 });
 
 const firstFile = await nextFile();
-// An end-to-end test has its process to itself. It waits for other processes, so it keeps the real clock.
+// An end-to-end test waits for other processes, so it keeps the real clock.
 if (firstFile !== undefined && !isEndToEnd(firstFile)) installSteadyClock();
 
 for (let file = firstFile; file !== undefined; file = await nextFile()) {
