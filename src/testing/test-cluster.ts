@@ -175,7 +175,7 @@ export class TestCluster implements AsyncDisposable {
     if (mustSettle) await waitUntilSettled({ settings, running: started, skipsMigration: true });
     else await this.#waitUntilServing(started);
     const [first] = started;
-    if (first !== undefined && isWholeCluster) await waitForGroupMigration(first);
+    if (first !== undefined && isWholeCluster) await waitForGroupMigration(first, waitTimeoutMs);
   }
 
   /** Kills nodes with SIGKILL, to simulate a crash. */
@@ -241,7 +241,7 @@ export class TestCluster implements AsyncDisposable {
     const problems = await waitUntilConnected(await this.#listRunningNodes(), waitTimeoutMs);
     if (problems.length > 0) throw new CommandFailure(problems.join('\n'));
     const [first] = started;
-    if (first !== undefined) await waitForKeyGroups(this.#getCluster('n1').settings, first);
+    if (first !== undefined) await waitForKeyGroups(this.#getCluster('n1').settings, first, waitTimeoutMs);
   }
 
   #getCluster(name: string): LocalCluster {

@@ -30,7 +30,6 @@ import { waitUntil } from '../../program/wait-until.ts';
 /** A node may delay its start by a minute, to wait for its clock bound. */
 export const defaultStartWaitMs = 90_000;
 const groupsWaitMs = 10_000;
-const migrationWaitMs = 60_000;
 
 export interface BringUpResult {
   readonly started: readonly LaunchedNode[];
@@ -150,23 +149,24 @@ export async function waitUntilConnected(
 
 /**
  * Waits until the key groups in the nodes file are active, so that clients can use them immediately.
- * Groups become active a few seconds after a cluster first starts. The timeout is short,
+ * Groups become active a few seconds after a cluster first starts. The default timeout is short,
  * because groups may stay inactive until all members are upgraded.
  */
 export async function waitForKeyGroups(
   { config: { groups = [], upgrade } }: ClusterSettings,
   node: ClusterNode,
+  timeoutMs = groupsWaitMs,
 ): Promise<void> {
   if (groups.length === 0 || upgrade === 'manual') return;
-  await waitForCluster(node, ({ settings_agreed: agreed }) => agreed.includes('groups'), groupsWaitMs);
+  await waitForCluster(node, ({ settings_agreed: agreed }) => agreed.includes('groups'), timeoutMs);
 }
 
 /**
  * Waits until no key group is migrating. If one node of a new cluster starts late, even its empty groups migrate for a few seconds. That
- * needs all nodes, and ordered listings are refused meanwhile. Gives up after a minute, since a long request timeout prolongs the migration.
+ * needs all nodes, and ordered listings are refused meanwhile. A timeout is no error, since a long request timeout prolongs the migration.
  */
-export async function waitForGroupMigration(node: ClusterNode): Promise<void> {
-  await waitForCluster(node, ({ groups_taking_in: migrating }) => migrating.length === 0, migrationWaitMs);
+export async function waitForGroupMigration(node: ClusterNode, timeoutMs: number): Promise<void> {
+  await waitForCluster(node, ({ groups_taking_in: migrating }) => migrating.length === 0, timeoutMs);
 }
 
 async function waitForCluster(
