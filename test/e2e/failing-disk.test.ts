@@ -1,12 +1,12 @@
 /**
  * Defect 8 of the Go demo, on real disks that fail: a write that cannot be made durable is not acknowledged,
- * reads continue, the node says what is wrong, and recovers (space) or exits with a clear message (fsync).
+ * reads continue, the node says what is wrong, and recovers. `fsync.test.ts` has the fsync that fails.
  *
  * The faults need a small `tmpfs` and `strace`; where a sandbox forbids one, its test says so and is skipped.
  */
 
 import assert from 'node:assert/strict';
-import { execFile, spawn, type ChildProcess } from 'node:child_process';
+import { execFile, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
@@ -23,12 +23,13 @@ import { checkHealth } from '../../src/program/api-client/health-check.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { until } from '../support/wait.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
+import { injectIntoSyncs } from './inject-into-syncs.ts';
+import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
 import { serveArgs, serveNode, spawnNode } from './serve-process.ts';
 import { mountSmallDisk } from './small-disk.ts';
 
 const run = promisify(execFile);
-const alone = { n: 1, r: 1, w: 1 };
+const alone = { n: 1, r: 1, w: 1, timing: patientTiming };
 const kibibyte = 1024;
 
 test('a full disk refuses writes, serves reads, says so, and recovers when there is space', async (context) => {
@@ -187,29 +188,6 @@ test(
   },
 );
 
-test(
-  'a failed fsync is not acknowledged, stops the node with a clear message, and loses nothing',
-  { skip: withoutLinux || withoutProgram('strace') },
-  async (context) => {
-    const cluster = await TemporaryCluster.create({ nodes: 1, settings: alone });
-    context.after(() => cluster.remove());
-    const n1 = await serveNode(cluster, 'n1');
-    const client = cluster.client('n1');
-    for (let index = 0; index < 20; index++) {
-      assert.ok(hasStatus(await client.put(`before-${index}`, `value ${index}`), 204));
-    }
-    if ((await injectIntoSyncs(context, n1.child.pid ?? 0, 'error=EIO')) === undefined) return;
-    const reply = await client.put('during', 'lost?');
-    assert.ok(!hasStatus(reply, 204), 'a write that was not synced was acknowledged');
-    const { code, stderr } = await n1.ended;
-    assert.equal(code, 1);
-    assert.match(stderr, /error node\.failed .*(sync|EIO)/);
-
-    await serveNode(cluster, 'n1');
-    for (let index = 0; index < 20; index++) await expectRead(client, `before-${index}`, `value ${index}`);
-  },
-);
-
 async function writeUntilRefused(
   client: KeyClient,
 ): Promise<{ readonly acknowledged: ReadonlyMap<string, string>; readonly refusal: string }> {
@@ -239,44 +217,4 @@ async function smallDisk(context: TestContext, size: string): Promise<string | u
   if (disk.folder === undefined) context.skip(unsupported(disk.problem));
   else context.after(disk.remove);
   return disk.folder;
-}
-
-/** Applies a fault to every fsync of a process, until the returned strace is killed. Skips the test if strace cannot attach. */
-async function injectIntoSyncs(
-  context: TestContext,
-  pid: number,
-  fault: string,
-): Promise<ChildProcess | undefined> {
-  const strace = spawn(
-    'strace',
-    [
-      '-f',
-      '-p',
-      String(pid),
-      '-e',
-      'trace=fdatasync,fsync',
-      '-e',
-      `inject=fdatasync,fsync:${fault}`,
-      '-o',
-      '/dev/null',
-    ],
-    { stdio: ['ignore', 'ignore', 'pipe'] },
-  );
-  context.after(() => strace.kill('SIGKILL'));
-  let said = '';
-  strace.stderr.setEncoding('utf8').on('data', (text: string) => (said += text));
-  const failed = once(strace, 'error').then(([error]) => firstLine(error));
-  const ended = once(strace, 'exit').then(() => firstLine(said));
-  const attached = waitUntil(() => Promise.resolve(said.includes('attached')), {
-    timeoutMs: waitTimeoutMs,
-  }).then((yes) => (yes ? undefined : 'it does not attach'));
-  const problem = await Promise.race([failed, ended, attached]);
-  if (problem === undefined) return strace;
-  context.skip(unsupported(`strace cannot inject faults into fsyncs: ${problem}`));
-  return undefined;
-}
-
-function firstLine(error: unknown): string {
-  const text = error instanceof Error ? error.message : String(error);
-  return text.trim().split('\n').slice(0, 2).join(' ');
 }

@@ -1,6 +1,6 @@
 /**
- * The system calls of a real node with the default durability, as `strace` records them. A killed process loses nothing from the page cache,
- * so no test that kills a node can show that a write has reached the disk.
+ * The fsyncs of a real node with the default durability, which `strace` records or fails. A killed process loses nothing from the page
+ * cache, so no test that kills a node can show that a write has reached the disk.
  */
 
 import assert from 'node:assert/strict';
@@ -11,11 +11,12 @@ import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 
 import { formatAddress } from '../../src/program/address.ts';
-import { hasStatus } from '../../src/program/api-client/key-client.ts';
+import { formatStatus, hasStatus } from '../../src/program/api-client/key-client.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
 import { until } from '../support/wait.ts';
-import { serveArgs, spawnNode } from './serve-process.ts';
+import { injectIntoSyncs } from './inject-into-syncs.ts';
+import { serveArgs, serveNode, spawnNode } from './serve-process.ts';
 import { patientTiming } from './wait-timeout.ts';
 
 /** With these options, strace prints each call on one line when it has succeeded, with the path of its file descriptor. */
@@ -23,6 +24,7 @@ const straceOptions = [
   ...['-f', '--seccomp-bpf', '--successful-only', '-y', '-s', '8192'],
   ...['-e', 'trace=pwrite64,pwritev,write,writev,fdatasync,fsync'],
 ];
+const alone = { n: 1, r: 1, w: 1, timing: patientTiming };
 const values = ['first-value', 'second-value', 'third-value'];
 
 interface SystemCall {
@@ -37,10 +39,7 @@ test(
   async (context) => {
     const probe = spawnSync('strace', [...straceOptions, 'true'], { encoding: 'utf8' });
     if (probe.status !== 0) return context.skip(unsupported(`strace cannot trace: ${probe.stderr.trim()}`));
-    const cluster = await TemporaryCluster.create({
-      nodes: 1,
-      settings: { n: 1, r: 1, w: 1, timing: patientTiming },
-    });
+    const cluster = await TemporaryCluster.create({ nodes: 1, settings: alone });
     context.after(() => cluster.remove());
 
     let calls = await traceWrites(cluster);
@@ -57,6 +56,33 @@ test(
       const { path } = earlierCalls[writeIndex] ?? assert.fail(`${value} was not written to the log`);
       assert.ok(hasFsync(earlierCalls.slice(writeIndex), path), `${value} was acknowledged before an fsync`);
       assert.ok(hasFsync(earlierCalls, dirname(path)), `the directory entry of ${path} is not durable`);
+    }
+  },
+);
+
+test(
+  'a failed fsync is not acknowledged, stops the node with a clear message, and loses nothing',
+  { skip: withoutLinux || withoutProgram('strace') },
+  async (context) => {
+    const cluster = await TemporaryCluster.create({ nodes: 1, settings: alone });
+    context.after(() => cluster.remove());
+    const n1 = await serveNode(cluster, 'n1');
+    const client = cluster.client('n1');
+    for (let index = 0; index < 20; index++) {
+      assert.ok(hasStatus(await client.put(`before-${index}`, `value ${index}`), 204));
+    }
+    if ((await injectIntoSyncs(context, n1.child.pid ?? 0, 'error=EIO')) === undefined) return;
+    const reply = await client.put('during', 'lost?');
+    assert.ok(!hasStatus(reply, 204), 'a write that was not synced was acknowledged');
+    const { code, stderr } = await n1.ended;
+    assert.equal(code, 1);
+    assert.match(stderr, /error node\.failed .*(sync|EIO)/);
+
+    await serveNode(cluster, 'n1');
+    for (let index = 0; index < 20; index++) {
+      const read = await client.get(`before-${index}`);
+      assert.ok(hasStatus(read, 200), formatStatus(read));
+      assert.equal(read.body.toString(), `value ${index}`);
     }
   },
 );

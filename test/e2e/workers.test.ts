@@ -16,7 +16,7 @@ import { waitUntil } from '../../src/program/wait-until.ts';
 import { workerDirectory } from '../../src/server/worker-folders.ts';
 import { until } from '../support/wait.ts';
 import { numberedKeys } from './load.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
+import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
 import { startCommand, type RunningCommand } from './run-command.ts';
 
 let folder = '';
@@ -24,6 +24,11 @@ let port = 0;
 before(async () => {
   folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-workers-'));
   [port = 0] = await findFreePorts(1);
+  const node = { id: 'n1', addr: `127.0.0.1:${port}`, peerAddr: `127.0.0.1:${await findFreePortRange(3)}` };
+  for (const workers of [1, 2, 3]) {
+    const nodesFile = { nodes: [{ ...node, workers }], n: 1, r: 1, w: 1, timing: patientTiming };
+    await writeFile(join(folder, `nodes-${workers}.json`), JSON.stringify(nodesFile));
+  }
 });
 after(async () => {
   // What a failed test has left behind.
@@ -39,8 +44,10 @@ const keys = numberedKeys('worked-on', 40);
 
 const started: RunningCommand[] = [];
 
+/** The node in `data` serves requests, so it gets a nodes file with patient timeouts. The others fail at their start, and need none. */
 function serve(workers: string, data = 'data', ...options: readonly string[]): RunningCommand {
   const words = ['--workers', workers, '--listen', `127.0.0.1:${port}`, '--data-dir', join(folder, data)];
+  if (data === 'data') words.push('--id', 'n1', '--config', join(folder, `nodes-${workers}.json`));
   const command = startCommand(['serve', ...words, ...options]);
   started.push(command);
   return command;

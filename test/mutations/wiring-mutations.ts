@@ -124,7 +124,7 @@ export const wiringMutations: readonly Mutation[] = [
     file: 'src/platform/disk/open-file.ts',
     find: "done(cause === null ? undefined : diskError('sync', `sync ${this.#fullPath}`, cause));",
     replace: 'done(undefined);',
-    tests: ['test/e2e/failing-disk.test.ts'],
+    tests: ['test/e2e/fsync.test.ts'],
   },
   {
     name: 'wiring-backup-private',
