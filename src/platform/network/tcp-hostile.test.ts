@@ -1,9 +1,9 @@
 /** Hostile and broken peers of the real transport are refused, without any effect on other peers. */
 
 import assert from 'node:assert/strict';
-import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { networkLimits } from '../network-limits.ts';
 import { encodePreface, encodeWelcome } from '../../protocol/handshake/handshake-codec.ts';
 import {
@@ -14,6 +14,7 @@ import {
   RawPeer,
 } from '../../../test/support/platform/transport-contract-raw-peer.ts';
 import { withConnectedPeer } from '../../../test/support/platform/transport-contract-members.ts';
+import { garbage } from '../../../test/support/platform/garbage.ts';
 
 const n1 = nodeId('n1');
 const shortTimeoutMs = 40;
@@ -24,7 +25,7 @@ test('random bytes on the port only cause the connection to be closed', async ()
     for (let attempt = 0; attempt < 40; attempt++) {
       const peer = await RawPeer.connect(node.port);
       peer.socket.resume();
-      const bytes = randomBytes(1 + attempt * 50);
+      const bytes = garbage(1 + attempt * 50);
       // Half of them start with a peer's preface.
       if (attempt % 2 === 0) bytes.set(encodePreface().subarray(0, Math.min(5, bytes.length)));
       peer.socket.end(bytes);
@@ -91,29 +92,28 @@ test('a peer that connects and sends half a handshake is closed at the timeout',
   );
 });
 
-test(
-  'abandoned handshakes are limited: the oldest is dropped, and a peer still gets in [slow]',
-  { timeout: 45_000 },
-  async () => {
-    await withConnectedPeer(
-      async (node, handler) => {
-        const stalled: RawPeer[] = [];
-        for (let count = 0; count <= networkLimits.peerHandshakesMax; count++) {
-          const peer = await RawPeer.connect(node.port);
-          peer.socket.resume();
-          await peer.write(encodePreface());
-          stalled.push(peer);
-        }
-        await stalled[0]?.closed;
-        const peer = await RawPeer.join(node.port, createHello(n1));
-        await handler.until(() => node.transport.isConnected(n1));
-        for (const { socket } of [...stalled, peer]) socket.destroy();
-      },
-      // Longer than the test may take, so the timeout closes nothing.
-      { handshakeTimeoutMs: 60_000 },
-    );
-  },
-);
+test('abandoned handshakes are limited: the oldest is dropped, and a peer still gets in [slow]', async () => {
+  await withConnectedPeer(
+    async (node, handler) => {
+      const stalled: RawPeer[] = [];
+      for (let count = 0; count <= networkLimits.peerHandshakesMax; count++) {
+        const peer = await RawPeer.connect(node.port);
+        peer.socket.resume();
+        await peer.write(encodePreface());
+        stalled.push(peer);
+      }
+      assert.equal(
+        await Promise.race([stalled[0]?.closed.then(() => 'closed'), sleep(30_000, 'open', { ref: false })]),
+        'closed',
+      );
+      const peer = await RawPeer.join(node.port, createHello(n1));
+      await handler.until(() => node.transport.isConnected(n1));
+      for (const { socket } of [...stalled, peer]) socket.destroy();
+    },
+    // Longer than the test waits, so the timeout closes nothing.
+    { handshakeTimeoutMs: 60_000 },
+  );
+});
 
 test('a refused peer that does not disconnect is closed at the timeout', async () => {
   await withConnectedPeer(
@@ -126,7 +126,7 @@ test('a refused peer that does not disconnect is closed at the timeout', async (
       );
       await once(peer.socket, 'end');
       // It keeps sending. The node must neither believe nor keep these bytes.
-      await peer.write(Buffer.concat([encodeWelcome(), lengthPrefix(0xffff_ffff), randomBytes(100_000)]));
+      await peer.write(Buffer.concat([encodeWelcome(), lengthPrefix(0xffff_ffff), garbage(100_000)]));
       peer.socket.on('error', () => {});
       await node.observer.untilCounted('peers.refused', 1);
       const writing = setInterval(() => peer.socket.write('more'), 5);
@@ -273,7 +273,7 @@ test('a refusal arrives even if the refused peer has sent much more data', async
   await withConnectedPeer(async (node) => {
     const peer = await RawPeer.connect(node.port);
     const hello = Buffer.concat([encodePreface(), encodeGreeting(createHello(n1, { clusterName: 'other' }))]);
-    peer.socket.write(Buffer.concat([hello, randomBytes(400_000)]));
+    peer.socket.write(Buffer.concat([hello, garbage(400_000)]));
     await node.observer.untilCounted('peers.refused', 1);
     assert.equal((await peer.nextMessage()).kind, 'preface');
     assert.equal((await peer.nextMessage()).kind, 'refusal');

@@ -1,7 +1,6 @@
 /** Peers with TLS: valid certificates are accepted. Wrong or missing ones are refused, and so are bytes that are not TLS. */
 
 import assert from 'node:assert/strict';
-import { randomBytes } from 'node:crypto';
 import { lookup } from 'node:dns';
 import { EventEmitter, once } from 'node:events';
 import { copyFile, mkdtemp, rm } from 'node:fs/promises';
@@ -9,6 +8,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { createServer as createTlsServer, TLSSocket } from 'node:tls';
 import type { NodeId } from '../../core/config.ts';
 import { networkLimits } from '../network-limits.ts';
@@ -40,6 +40,7 @@ import {
   tlsOf,
   withTlsMembers,
 } from '../../../test/support/platform/transport-contract-tls.ts';
+import { garbage } from '../../../test/support/platform/garbage.ts';
 
 const [n1, n2, n3] = [nodeId('n1'), nodeId('n2'), nodeId('n3')];
 const shortTimeoutMs = 60;
@@ -214,9 +215,7 @@ describe('input that is not a complete TLS handshake', () => {
           peers.push(peer);
           peer.socket.resume();
           // A record that is shorter than announced keeps its connection open until the timeout.
-          peer.socket.end(
-            Buffer.concat([beginning.subarray(0, 1 + (attempt % 11)), randomBytes(attempt * 40)]),
-          );
+          peer.socket.end(Buffer.concat([beginning.subarray(0, 1 + (attempt % 11)), garbage(attempt * 40)]));
         }
         await Promise.all(peers.map((peer) => peer.closed));
         await node.observer.untilCounted('peers.tls-failed', 30);
@@ -262,33 +261,35 @@ describe('input that is not a complete TLS handshake', () => {
       { handshakeTimeoutMs: shortTimeoutMs },
     ));
 
-  test(
-    'abandoned handshakes are limited: the oldest is dropped, and a peer still gets in [slow]',
-    { timeout: 45_000 },
-    () =>
-      withNode(
-        async (node, handler) => {
-          const stalled: RawPeer[] = [];
-          for (let count = 0; count <= networkLimits.peerHandshakesMax; count++) {
-            const peer = await RawPeer.connect(node.port);
-            peer.socket.resume();
-            await peer.write(beginning);
-            stalled.push(peer);
-          }
-          await stalled[0]?.closed;
-          const peer = await RawPeer.overTls(node.port, readSecureContext('n1'));
-          await peer.write(Buffer.concat([encodePreface(), encodeGreeting(createHello(n1))]));
-          assert.equal((await peer.nextMessage()).kind, 'preface');
-          assert.equal((await peer.nextMessage()).kind, 'hello');
-          await peer.write(encodeWelcome());
-          await handler.until(() => node.transport.isConnected(n1));
-          for (const { socket } of [...stalled, peer]) socket.destroy();
-          await handler.until(() => !node.transport.isConnected(n1));
-        },
-        // Longer than the test may take, so the timeout closes nothing.
-        { handshakeTimeoutMs: 60_000 },
-      ),
-  );
+  test('abandoned handshakes are limited: the oldest is dropped, and a peer still gets in [slow]', () =>
+    withNode(
+      async (node, handler) => {
+        const stalled: RawPeer[] = [];
+        for (let count = 0; count <= networkLimits.peerHandshakesMax; count++) {
+          const peer = await RawPeer.connect(node.port);
+          peer.socket.resume();
+          await peer.write(beginning);
+          stalled.push(peer);
+        }
+        assert.equal(
+          await Promise.race([
+            stalled[0]?.closed.then(() => 'closed'),
+            sleep(30_000, 'open', { ref: false }),
+          ]),
+          'closed',
+        );
+        const peer = await RawPeer.overTls(node.port, readSecureContext('n1'));
+        await peer.write(Buffer.concat([encodePreface(), encodeGreeting(createHello(n1))]));
+        assert.equal((await peer.nextMessage()).kind, 'preface');
+        assert.equal((await peer.nextMessage()).kind, 'hello');
+        await peer.write(encodeWelcome());
+        await handler.until(() => node.transport.isConnected(n1));
+        for (const { socket } of [...stalled, peer]) socket.destroy();
+        await handler.until(() => !node.transport.isConnected(n1));
+      },
+      // Longer than the test waits, so the timeout closes nothing.
+      { handshakeTimeoutMs: 60_000 },
+    ));
 });
 
 function optionalOf(): (id: NodeId) => PeerTls | undefined {
