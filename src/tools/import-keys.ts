@@ -8,7 +8,12 @@ import { parseLine } from './json-line.ts';
 import { BoundedNumberSet } from './bounded-number-set.ts';
 import { isEqualInCluster } from './denied-admin-key.ts';
 import type { LongTask } from './long-task.ts';
-import { forEachConcurrently, KeyRefusedError, type RetryingClient } from './retrying-client.ts';
+import {
+  forEachConcurrently,
+  KeyRefusedError,
+  KeyUnavailableError,
+  type RetryingClient,
+} from './retrying-client.ts';
 import {
   AdminKeyDeniedError,
   concurrentModificationMessage,
@@ -61,6 +66,8 @@ export interface ImportOptions {
   readonly from: number;
   /** Whether to continue no matter how many entries are rejected. */
   readonly skipErrors?: boolean;
+  /** Whether a key that is temporarily unavailable stops the import, so that the caller can resume there. By default, it is rejected. */
+  readonly stopsAtUnavailableKey?: boolean;
   /**
    * Whether the entries come from another database, such as Redis. If so, unsupported entries are expected. Only entries that the cluster
    * rejects then count towards the limit at which the import is aborted.
@@ -189,6 +196,8 @@ class ImportRun {
           finishedNumbers.add(number);
         } catch (error) {
           if (!(error instanceof KeyRefusedError)) throw error;
+          if (error instanceof KeyUnavailableError && this.#options.stopsAtUnavailableKey === true)
+            throw error;
           if (!(error instanceof AdminKeyDeniedError) || 'run' in write) return refuse(entry, error, 0);
           this.#addDeniedPart(entry, write);
           finishedNumbers.add(number);

@@ -121,7 +121,8 @@ async function followServer(
     acceptLoss: options.acceptLoss === true,
   });
   const [firstLost] = lostKeys;
-  const isCaughtUp = isSynced && firstLost === undefined;
+  const isStreamCopied = isSynced && firstLost === undefined && unresponsiveMs === 0;
+  const isCaughtUp = isStreamCopied && refusedKeys.size === 0;
   printText(
     options,
     `${copiedCount} keys copied. ${isCaughtUp ? 'The cluster has caught up with the server.' : ''}`.trimEnd(),
@@ -129,7 +130,8 @@ async function followServer(
   if (shard !== undefined) printText(options, describeShard(shard));
   printJson(options, {
     copied: copiedCount,
-    caught_up: isCaughtUp && unresponsiveMs === 0,
+    // Scripts that pass `--skip` rely on this field, so it ignores the keys in `refused`.
+    caught_up: isStreamCopied,
     extra: extraCount,
     refused: [...refusedKeys].map(([keyId, reason]) => ({ ...toKeyJson(decodeKeyId(keyId)), reason })),
     shard: toShardJson(shard),

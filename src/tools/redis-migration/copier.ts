@@ -170,7 +170,7 @@ export class Copier {
       this.refusedKeys.delete(keyId);
     } catch (error) {
       // The key belongs to another Redis Cluster shard. The process that follows that shard copies it.
-      if (error instanceof KeyMovedError) return;
+      if (error instanceof KeyMovedError) return void this.refusedKeys.delete(keyId);
       // Unavailability is temporary, so retry the key instead of recording it as rejected.
       if (error instanceof KeyUnavailableError) throw new CommandFailure(error.message, { cause: error });
       if (!(error instanceof KeyRefusedError)) throw error;

@@ -210,7 +210,8 @@ class Follower {
       await Promise.race([this.#pollServer(), sleep(unresponsiveAfterMs, undefined, { ref: false })]);
     const endOffset = this.#position.offset;
     const copier = this.#copier;
-    while ((copier.oldestChange?.position.offset ?? endOffset) < endOffset) {
+    // A key that no change has queued, such as one that the previous run could not write, may be at the end offset itself.
+    while ((copier.oldestChange?.position.offset ?? Infinity) <= endOffset) {
       if (copier.failure instanceof ConnectionLostError) return false;
       await sleep(pollIntervalMs);
     }
@@ -328,7 +329,11 @@ class Follower {
       return false;
     }
     printDiagnostic('Resuming from the saved position.');
-    for (const keyId of refused) copier.pendingKeys.add(decodeKeyId(keyId), this.#position);
+    for (const keyId of refused) {
+      // Until the key is written, it stays in the progress line and in the saved position.
+      copier.refusedKeys.set(keyId, 'the previous run could not write it');
+      copier.pendingKeys.add(decodeKeyId(keyId), this.#position);
+    }
     if (hasExtra) copier.scheduleScan(allDatabases, { needsRecopy: false, position: this.#position });
     this.#startCopying();
     return true;
@@ -429,6 +434,7 @@ class Follower {
         task,
         from,
         skipErrors: true,
+        stopsAtUnavailableKey: true,
         overwrite: false,
         entries: this.#snapshotEntries(new IncrementalReader(snapshot.chunks()), clockOffsets),
         progress: () => snapshot.fractionRead,
@@ -590,11 +596,12 @@ class Follower {
   #showProgress(): void {
     if (!this.#isInitialSyncDone) return;
     this.#options.task.show(() => {
-      const { oldestChange, copiedCount } = this.#copier;
+      const { oldestChange, copiedCount, refusedKeys } = this.#copier;
       const waitingMs = oldestChange === undefined ? 0 : performance.now() - oldestChange.queuedAtMs;
       const unresponsiveMs = this.#unresponsiveMs;
       const reason = unresponsiveMs > waitingMs ? ', waiting for the server' : '';
-      return `${(Math.max(waitingMs, unresponsiveMs) / 1000).toFixed(1)} s behind${reason}, ${copiedCount} keys copied`;
+      const unwritten = refusedKeys.size === 0 ? '' : `, ${refusedKeys.size} not written`;
+      return `${(Math.max(waitingMs, unresponsiveMs) / 1000).toFixed(1)} s behind${reason}, ${copiedCount} keys copied${unwritten}`;
     });
   }
 }
