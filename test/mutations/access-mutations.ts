@@ -162,4 +162,28 @@ export const accessMutations: readonly Mutation[] = [
     replace: 'user.mayRead(key)',
     tests: ['src/frontends/http/kv/long-poll-exchange.test.ts'],
   },
+  {
+    name: 'access-secret-has-only-the-credentials',
+    guarantee: 'a comment in admin.env does not reach the Secret',
+    file: 'src/cli/init/kubernetes-files.ts',
+    find: "parseCredentials(await readText(folder, 'admin.env'))",
+    replace: "(await readText(folder, 'admin.env')).trim().replace(`${credentialsVariable}=`, '')",
+    tests: ['src/cli/init/kubernetes-secrets.test.ts'],
+  },
+  {
+    name: 'access-secret-ends-its-last-line',
+    guarantee: 'a file in a Secret ends its last line, as HAProxy requires',
+    file: 'src/cli/init/kubernetes-files.ts',
+    find: 'normalizeLines(await readText(folder, path))',
+    replace: 'await readText(folder, path)',
+    tests: ['src/cli/init/kubernetes-secrets.test.ts'],
+  },
+  {
+    name: 'access-secret-is-decoded',
+    guarantee: 'a file that a node can decode reaches its Secret intact',
+    file: 'src/cli/init/cluster-folder.ts',
+    find: 'return decodeTextFile(bytes);',
+    replace: 'return new TextDecoder().decode(bytes);',
+    tests: ['src/cli/init/kubernetes-secrets.test.ts'],
+  },
 ];

@@ -18,6 +18,7 @@ import { isIP } from 'node:net';
 import { dirname, join } from 'node:path';
 
 import { generateToken, hashToken } from '../../frontends/access/password-hash.ts';
+import { decodeTextFile } from '../../platform/text-file.ts';
 import { formatAddress, type Address } from '../../program/address.ts';
 import { credentialsVariable } from '../../program/api-client/credentials.ts';
 import { clientAddressOf, defaultQuorumFor, listMainNodes } from '../../config/cluster-settings.ts';
@@ -439,9 +440,18 @@ function matchesKey(cert: string, key: string): boolean {
 export async function readText(folder: string, path: string): Promise<string> {
   try {
     // Git and editors on Windows may convert line endings to CRLF, and a shell would treat the CR as part of a command.
-    return (await readFile(join(folder, path), 'utf8')).replaceAll('\r\n', '\n');
+    return decodeLeniently(await readFile(join(folder, path))).replaceAll('\r\n', '\n');
   } catch (error) {
     throw new UsageFailure(`${join(folder, path)} cannot be read: ${describeCause(error)}`);
+  }
+}
+
+/** Decodes a file as a node does, but also accepts a comment in a legacy encoding, as HAProxy does. */
+function decodeLeniently(bytes: Uint8Array): string {
+  try {
+    return decodeTextFile(bytes);
+  } catch {
+    return new TextDecoder().decode(bytes);
   }
 }
 

@@ -12,7 +12,7 @@ import { basename, dirname, join } from 'node:path';
 import { readUsers } from '../../config/users-edit.ts';
 import { errorMessageOf } from '../../core/errors.ts';
 import { hashToken } from '../../frontends/access/password-hash.ts';
-import { credentialsVariable } from '../../program/api-client/credentials.ts';
+import { credentialsVariable, stripQuotes } from '../../program/api-client/credentials.ts';
 import { shellQuote } from '../../program/command-line.ts';
 import { formatInlineJson } from '../../program/json/json-member.ts';
 import { listMachines, readText } from './cluster-folder.ts';
@@ -61,14 +61,14 @@ export async function writeSecrets(
 ): Promise<readonly string[]> {
   const read = async (path: string): Promise<readonly [string, string]> => [
     basename(path),
-    (await readText(folder, path)).replace(/^\uFEFF/, ''),
+    normalizeLines(await readText(folder, path)),
   ];
   const readLine = async (file: string): Promise<string> =>
     existsSync(join(folder, file)) ? (await readText(folder, file)).trim() : '';
   const { users } = await readUsers(join(folder, 'nodes.json'));
   const findOwner = (token: string): string | undefined =>
     [...users].find(([, user]) => user.token === hashToken(token))?.[0];
-  const admin = (await readText(folder, 'admin.env')).trim().replace(`${credentialsVariable}=`, '');
+  const admin = parseCredentials(await readText(folder, 'admin.env'));
   const tokens = {
     'admin.env': admin.slice(admin.indexOf(':') + 1),
     'app.token': await readLine('app.token'),
@@ -144,6 +144,25 @@ export async function updateUserSecrets(
   } catch (error) {
     return [`Warning: ${secretsFile} keeps the previous users. ${errorMessageOf(error)}`];
   }
+}
+
+/** Drops CRs and ends the last line, as `install-proxy.sh` does. HAProxy refuses a file whose last line has no end. */
+function normalizeLines(text: string): string {
+  return text.replaceAll('\r', '').replace(/(?<=[^\n])$/, '\n');
+}
+
+/**
+ * Reads `admin.env` as systemd does: only whole lines are comments, a value may be quoted, and the last assignment wins. A file without
+ * the assignment is taken as the bare credentials.
+ */
+function parseCredentials(text: string): string {
+  const assignmentPattern = new RegExp(`^${credentialsVariable}\\s*=\\s*`);
+  const lines = text
+    .split(/[\r\n]/)
+    .map((line) => line.trim())
+    .filter((line) => /^[^#;]/.test(line));
+  const assignment = lines.findLast((line) => assignmentPattern.test(line)) ?? lines.at(-1) ?? '';
+  return stripQuotes(assignment.replace(assignmentPattern, ''));
 }
 
 type Entries = readonly (readonly [key: string, text: string])[];

@@ -49,7 +49,7 @@ export function getAuthorizationHeader(): string | undefined {
 export function getCredentials(): { readonly name: string; readonly password: string } | undefined {
   const text = stripFileMarks(userOption ?? process.env[credentialsVariable] ?? '').trimStart();
   // `export "$(cat admin.env)"` keeps the quotes of a line. No user name starts with a quote or a space.
-  const credentials = /^(["'])(.*)\1\s*$/s.exec(text)?.[2] ?? text;
+  const credentials = stripQuotes(text);
   if (credentials === '') return undefined;
   const [, name = '', password = ''] = /^([^:]*):?([^]*)$/.exec(credentials) ?? [];
   return { name, password };
@@ -68,4 +68,9 @@ export function formatCredentialsHint(): string {
 /** Removes what an editor adds to a secret in a file: a byte-order mark, and line ends. */
 export function stripFileMarks(secret: string): string {
   return secret.replace(/^\uFEFF/, '').replace(/[\r\n]+$/, '');
+}
+
+/** Removes the quotes around a value in an environment file. */
+export function stripQuotes(value: string): string {
+  return /^(["'])(.*)\1\s*$/s.exec(value)?.[2] ?? value;
 }
