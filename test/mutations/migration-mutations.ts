@@ -86,4 +86,12 @@ export const migrationMutations: readonly Mutation[] = [
     replace: 'isStreamCopied',
     tests: [`${folder}/unwritten-keys.test.ts`],
   },
+  {
+    name: 'migration-plan-always-names-flushes',
+    guarantee: 'a plan says that flushes are refused, even if the server has seen none',
+    file: 'src/cli/output/migration-plan-text.ts',
+    find: '...flushAdvice,',
+    replace: '...(plan.flushes.length > 0 ? flushAdvice : []),',
+    tests: ['src/cli/output/migration-plan-text.test.ts'],
+  },
 ];

@@ -30,6 +30,12 @@ export function adviseOnPermissions({ flushes, needsMonitor }: MigrationPlan): r
   ];
 }
 
+/** Part of every plan, because the server may not have seen a rare flush since its start. */
+export const flushAdvice: readonly string[] = [
+  'FLUSHDB and FLUSHALL are refused by default, and the plan cannot see a rare flush. If the application ever clears its cache, pass --app-flush to init.',
+  'A flush takes about as long as writing its keys, so WordPress and Rails need more than their timeout of 1 s.',
+];
+
 export function adviseOnAdminCommands({ needsAdmin }: MigrationPlan): readonly string[] {
   const uses = (pattern: RegExp): boolean => needsAdmin.some(({ command }) => pattern.test(command));
   return [

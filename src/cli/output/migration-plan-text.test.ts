@@ -56,6 +56,14 @@ test('a finding that leaves the exit code alone still ends the claim that nothin
   }
 });
 
+test('a plan says that flushes are refused and slow, whether or not the server has seen one', () => {
+  for (const flushes of [[], [{ command: 'FLUSHDB', calls: 1 }]]) {
+    const text = formatMigrationPlan({ ...clear, flushes });
+    assert.match(text, /refused by default.*--app-flush.*\n.*as long as writing its keys.*timeout of 1 s/);
+    assert.equal(isPlanClear({ ...clear, flushes }), flushes.length === 0);
+  }
+});
+
 test('eviction gets one template, and only allkeys policies mention the empty prefix', () => {
   for (const policy of ['allkeys-lfu', 'volatile-lru']) {
     const text = formatMigrationPlan({ ...clear, eviction: { policy, bytes: 2 ** 31 } });

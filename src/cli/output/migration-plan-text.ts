@@ -13,6 +13,7 @@ import {
   adviseOnEvents,
   adviseOnEviction,
   adviseOnPermissions,
+  flushAdvice,
 } from './migration-advice.ts';
 
 /**
@@ -46,6 +47,8 @@ export function formatMigrationPlan(plan: MigrationPlan): string {
     ...findings,
     ...formatQueues(plan),
     ...unknowns,
+    ...flushAdvice,
+    '',
     `${plan.scannedCount} keys checked.${verdict || ' Found nothing that would not move.'}`,
   ].join('\n');
 }

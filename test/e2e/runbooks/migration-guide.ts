@@ -44,7 +44,7 @@ export class MigrationGuide {
   formatNewUrl(database: number): string {
     return readCodeBlocks(page, 'With one URL', 1, 'text')
       .join('')
-      .replace(/2\n$/, String(database))
+      .replace(/\n$/, `/${database}`)
       .replace('TOKEN', this.token);
   }
 
