@@ -8,12 +8,7 @@ import { parseLine } from './json-line.ts';
 import { BoundedNumberSet } from './bounded-number-set.ts';
 import { isEqualInCluster } from './denied-admin-key.ts';
 import type { LongTask } from './long-task.ts';
-import {
-  forEachConcurrently,
-  KeyRefusedError,
-  KeyUnavailableError,
-  type RetryingClient,
-} from './retrying-client.ts';
+import { forEachConcurrently, KeyRefusedError, type RetryingClient } from './retrying-client.ts';
 import {
   AdminKeyDeniedError,
   concurrentModificationMessage,
@@ -66,8 +61,6 @@ export interface ImportOptions {
   readonly from: number;
   /** Whether to continue no matter how many entries are rejected. */
   readonly skipErrors?: boolean;
-  /** Whether a key that is temporarily unavailable stops the import, so that the caller can resume there. By default, it is rejected. */
-  readonly stopsAtUnavailableKey?: boolean;
   /**
    * Whether the entries come from another database, such as Redis. If so, unsupported entries are expected. Only entries that the cluster
    * rejects then count towards the limit at which the import is aborted.
@@ -77,7 +70,7 @@ export interface ImportOptions {
   readonly overwrite: boolean;
   /** Returns the fraction of the file that has been read, from 0 to 1. */
   readonly progress: () => number;
-  readonly onError: (name: string, reason: string) => void;
+  readonly onError: (name: string, reason: string, error?: Error) => void;
 }
 
 export interface ImportResult {
@@ -174,7 +167,7 @@ class ImportRun {
     const refuse = ({ number, name, write }: ParsedEntry, error: Error, otherEntryCount: number): void => {
       finishedNumbers.add(number);
       this.counts.refused++;
-      onError(name(), error.message);
+      onError(name(), error.message, error);
       if (skipErrors === true || (isRedisFormat === true && write instanceof StoreError)) return;
       const { refused: _, ...acceptedCounts } = this.counts;
       throwIfMostRefused(
@@ -196,8 +189,6 @@ class ImportRun {
           finishedNumbers.add(number);
         } catch (error) {
           if (!(error instanceof KeyRefusedError)) throw error;
-          if (error instanceof KeyUnavailableError && this.#options.stopsAtUnavailableKey === true)
-            throw error;
           if (!(error instanceof AdminKeyDeniedError) || 'run' in write) return refuse(entry, error, 0);
           this.#addDeniedPart(entry, write);
           finishedNumbers.add(number);

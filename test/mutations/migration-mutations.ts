@@ -50,8 +50,16 @@ export const migrationMutations: readonly Mutation[] = [
     name: 'migration-retries-snapshot-keys',
     guarantee: 'a key that times out during the snapshot is retried',
     file: `${folder}/follower.ts`,
-    find: 'stopsAtUnavailableKey: true',
-    replace: 'stopsAtUnavailableKey: false',
+    find: 'if (error instanceof KeyUnavailableError)',
+    replace: 'if (error === undefined)',
+    tests: [`${folder}/unwritten-keys.test.ts`],
+  },
+  {
+    name: 'migration-full-sync-ends-drain',
+    guarantee: 'a follower has not caught up if a full sync has discarded its pending changes',
+    file: `${folder}/follower.ts`,
+    find: 'without copying it.\n    return this.#isInitialSyncDone;',
+    replace: 'without copying it.\n    return true;',
     tests: [`${folder}/unwritten-keys.test.ts`],
   },
   {

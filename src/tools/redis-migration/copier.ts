@@ -116,8 +116,9 @@ export class Copier {
     while (this.#workerCount > 0) await sleep(pollIntervalMs);
   }
 
-  /** Discards all pending work. */
+  /** Discards all pending work and all refusals, before a full sync writes every key again. */
   clear(): void {
+    this.refusedKeys.clear();
     this.pendingKeys.clear();
     this.#pendingScans.clear();
     this.#largeKeyIds = new Set();

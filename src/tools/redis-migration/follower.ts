@@ -17,7 +17,7 @@ import { CommandFailure } from '../../program/command-failure.ts';
 import { formatBytes, printDiagnostic } from '../../program/terminal.ts';
 import { importKeys, type ImportEntry } from '../import-keys.ts';
 import type { LongTask } from '../long-task.ts';
-import { KeyRefusedError } from '../retrying-client.ts';
+import { KeyRefusedError, KeyUnavailableError } from '../retrying-client.ts';
 import { describeShard, type Shard } from './cluster-shard.ts';
 import { CommandEffectResolver } from './command-effects.ts';
 import { Copier } from './copier.ts';
@@ -215,7 +215,8 @@ class Follower {
       if (copier.failure instanceof ConnectionLostError) return false;
       await sleep(pollIntervalMs);
     }
-    return true;
+    // A full sync that has started meanwhile empties the queue without copying it.
+    return this.#isInitialSyncDone;
   }
 
   /** Samples keys and returns any that the cluster has lost, for example in a flush. The replication stream cannot reveal such a loss. */
@@ -434,11 +435,15 @@ class Follower {
         task,
         from,
         skipErrors: true,
-        stopsAtUnavailableKey: true,
         overwrite: false,
         entries: this.#snapshotEntries(new IncrementalReader(snapshot.chunks()), clockOffsets),
         progress: () => snapshot.fractionRead,
-        onError: (name, reason) => this.#copier.recordRefusal(name, reason),
+        onError: (keyId, reason, error) => {
+          this.#copier.recordRefusal(keyId, reason);
+          // The key is copied again after the snapshot, so that it does not hold up the other keys.
+          if (error instanceof KeyUnavailableError)
+            this.#copier.pendingKeys.add(decodeKeyId(keyId), this.#position);
+        },
       });
       this.#copier.copiedCount += counts.written;
       from = next;
