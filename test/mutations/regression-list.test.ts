@@ -18,7 +18,7 @@ test('every recorded plan is in the list', () => {
 
 test('every plan names its mutants, and each of them has a direct test', () => {
   for (const regression of regressions) {
-    const tested = mutantsOf(regression).filter(({ tests = [] }) => tests.length > 0);
+    const tested = mutantsOf(regression).filter(({ tests }) => tests.length > 0);
     assert.ok(tested.length > 0, regression.name);
     assert.deepEqual(new Set(tested.map(({ name }) => name)), new Set(regression.mutants));
   }
