@@ -36,6 +36,11 @@ reaches_node() {
     grep -q '^+OK'
 }
 
+explain_selinux() {
+  [ "$(getenforce 2> /dev/null)" = Enforcing ] || return 0
+  printf '\n%s' 'SELinux is enforcing, and probably keeps HAProxy from connecting to the nodes. See docs/operations/one-url.md#selinux'
+}
+
 cd "$(dirname "$0")"
 [ ! -e proxy.cfg.new ] || echo 'Warning: proxy.cfg is out of date. Repeat your edits in proxy.cfg.new, and rename it to proxy.cfg.' >&2
 if [ $# != 0 ]; then
@@ -87,7 +92,7 @@ fi
 tries=0
 until reaches_node; do
   tries=$((tries + 1))
-  [ "$tries" -lt 15 ] || fail "The proxy is installed, but reaches no healthy node. $log"
+  [ "$tries" -lt 15 ] || fail "The proxy is installed, but reaches no healthy node. $log$(explain_selinux)"
   sleep 1
 done
 echo "The proxy is running. Connect to redis://app:TOKEN@$address"

@@ -33,6 +33,7 @@ import { pageMutations } from './page-mutations.ts';
 import { slowReplicaMutations } from './slow-replica-mutations.ts';
 import { peerTlsMutations } from './peer-tls-mutations.ts';
 import { pipelineMutations } from './pipeline-mutations.ts';
+import { proxyMutations } from './proxy-mutations.ts';
 import { quorumWriteMutations } from './quorum-write-mutations.ts';
 import { redisMutations } from './redis-mutations.ts';
 import { regressionMutations } from './regression-mutations.ts';
@@ -76,6 +77,7 @@ export const mutations: readonly Mutation[] = [
   ...repairMutations,
   ...floorMutations,
   ...masterMutations,
+  ...proxyMutations,
   ...hungDiskMutations,
   ...limpingMutations,
   ...operatorMutations,

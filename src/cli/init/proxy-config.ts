@@ -5,6 +5,8 @@
  * `SENTINEL MASTER` steers new connections, so that they join the old ones after a node has returned. The master is not required: a proxy
  * that cannot reach it still serves.
  *
+ * No two sections may share a name, even if they are of different kinds: HAProxy refuses that from version 3.3 on.
+ *
  * The last line is a checksum of the others, by which `init` tells its own file from an edited one.
  */
 
@@ -88,7 +90,7 @@ export function haveSameOrigin(texts: Readonly<Record<'edited' | 'generated', st
 
 const resolversSection = `
 # Follows changes in DNS, but keeps the last address if DNS fails, or if only /etc/hosts has the name.
-resolvers mini-dynamo
+resolvers mini-dynamo-dns
   parse-resolv-conf
   hold nx 24d
   hold refused 24d
@@ -99,7 +101,7 @@ resolvers mini-dynamo
 function formatServer(machine: Machine): string {
   // Without `allow-dup-ip`, only one of the nodes that share a host name would get its address.
   const resolver = hasHostName(machine)
-    ? ' resolvers mini-dynamo resolve-prefer ipv4 resolve-opts allow-dup-ip'
+    ? ' resolvers mini-dynamo-dns resolve-prefer ipv4 resolve-opts allow-dup-ip'
     : '';
   return `  server ${machine.name} ${formatTarget(machine)}${resolver}\n`;
 }

@@ -39,6 +39,15 @@ test('a change to any line is an edit, but other line ends and a byte-order mark
     assert.ok(isEdited(lines.with(index, `${line}#`).join('\n')), line);
 });
 
+test('no two sections share a name, which HAProxy refuses from version 3.3 on', () => {
+  for (const isSidecar of [false, true]) {
+    const text = formatProxyConfig(parseMachines(['a=10.0.0.1', 'b=db.example.org']), { isSidecar });
+    const names = [...text.matchAll(/^\w+ (\S+)/gm)].map(([, name]) => name);
+    assert.deepEqual(names, [...new Set(names)]);
+    assert.ok(names.includes(/ resolvers (\S+)/.exec(text)?.[1] ?? 'no resolvers'), text);
+  }
+});
+
 test(
   'the proxy follows the machines of the folder, and an older folder can get it',
   { skip },

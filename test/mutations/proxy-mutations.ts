@@ -1,0 +1,14 @@
+/** Mutations of the one URL: the proxy's configuration, its installer, and what a node does for the proxy's connections. */
+
+import type { Mutation } from './mutation.ts';
+
+export const proxyMutations: readonly Mutation[] = [
+  {
+    name: 'proxy-section-names',
+    guarantee: 'a current HAProxy loads the file for machines with host names',
+    file: 'src/cli/init/proxy-config.ts',
+    find: '\nresolvers mini-dynamo-dns',
+    replace: '\nresolvers mini-dynamo',
+    tests: ['src/cli/init/proxy-files.test.ts'],
+  },
+];
