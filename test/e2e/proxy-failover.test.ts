@@ -99,6 +99,7 @@ describe('a cluster from init behind its proxy', { skip: withoutLinux || without
   let proxy: Haproxy;
   const read = (path: string): string => readFileSync(join(folder, path), 'utf8').trim();
   const appLogin = (): string => `AUTH app ${read('app.token')}`;
+  const appUrl = (): string => `redis://app:${read('app.token')}@${host}:${proxy.port}`;
 
   before(async () => {
     folder = mkdtempSync(join(tmpdir(), 'proxy-'));
@@ -162,6 +163,23 @@ describe('a cluster from init behind its proxy', { skip: withoutLinux || without
     assert.deepEqual(await send(appLogin(), 'PING'), ['+OK', '+PONG']);
   });
 
+  test('the kernel probes a silent connection to a node within 15 s', async () => {
+    await eventually(async () => {
+      const redis = new Redis(appUrl(), { retryStrategy: null }).on('error', () => {});
+      try {
+        const ports =
+          / addr=\S+:(\d+) laddr=\S+:(\d+)/.exec(String(await redis.call('CLIENT', 'INFO'))) ?? [];
+        const [from, to] = ports.slice(1).map((port) => Number(port).toString(16).padStart(4, '0'));
+        // After the addresses come the state, the queues, and the timer. Timer 2 is the keepalive, in hundredths of a second.
+        const row = new RegExp(`:${from} \\w+:${to} 01 \\S+ 02:(\\w+)`, 'i');
+        const [, remaining = ''] = row.exec(readFileSync('/proc/net/tcp', 'utf8')) ?? [];
+        assert.ok(Number.parseInt(remaining, 16) <= 1_500, `the keepalive timer is "${remaining}"`);
+      } finally {
+        redis.disconnect();
+      }
+    });
+  });
+
   test('a proxy with the CA of another cluster refuses every node', async () => {
     const stranger = await startProxy(join(repositoryRoot, 'test', 'fixtures', 'client-tls', 'ca.crt'));
     await until(
@@ -214,7 +232,7 @@ describe('a cluster from init behind its proxy', { skip: withoutLinux || without
   });
 
   test('a client continues after its node is killed, and no acknowledged write is lost', async (context) => {
-    const redis = new Redis(`redis://app:${read('app.token')}@${host}:${proxy.port}`).on('error', () => {});
+    const redis = new Redis(appUrl()).on('error', () => {});
     context.after(() => redis.disconnect());
     const acknowledged: string[] = [];
     let keyCount = 0;

@@ -11,4 +11,12 @@ export const proxyMutations: readonly Mutation[] = [
     replace: '\nresolvers mini-dynamo',
     tests: ['src/cli/init/proxy-files.test.ts'],
   },
+  {
+    name: 'proxy-keepalive',
+    guarantee: 'the proxy sends TCP keepalives to the nodes',
+    file: 'src/cli/init/proxy-config.ts',
+    find: '  option srvtcpka\n',
+    replace: '',
+    tests: ['src/cli/init/proxy-files.test.ts'],
+  },
 ];

@@ -51,6 +51,11 @@ defaults
   # Subscribers and blocked clients are silent for a long time. This is about the most that HAProxy allows.
   timeout client 24d
   timeout server 24d
+  # A client's own keepalive ends here. This keeps a firewall from forgetting a silent connection, or closes it within 40 s.
+  option srvtcpka
+  srvtcpka-idle 15s
+  srvtcpka-intvl 5s
+  srvtcpka-cnt 5
   default-server ssl verify required ca-file ca.crt check inter 1s
   # A resumed TLS 1.2 session needs no key exchange, so a new connection costs a quarter.
   default-server ssl-max-ver TLSv1.2

@@ -7,6 +7,7 @@ import { test, type TestContext } from 'node:test';
 import { temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
 import { withoutPosix, withoutProgram } from '../../../test/support/skips.ts';
 import { mainPath } from '../../program/process-flags.ts';
+import { deployFolder } from './cluster-folder.ts';
 import { parseMachines } from './machines.ts';
 import { formatProxyConfig, isEdited } from './proxy-config.ts';
 
@@ -46,6 +47,15 @@ test('no two sections share a name, which HAProxy refuses from version 3.3 on', 
     assert.deepEqual(names, [...new Set(names)]);
     assert.ok(names.includes(/ resolvers (\S+)/.exec(text)?.[1] ?? 'no resolvers'), text);
   }
+});
+
+test('deploy/haproxy.cfg has the same TCP keepalive as the file from init', () => {
+  const [shipped, generated] = [
+    readFileSync(join(deployFolder, 'haproxy.cfg'), 'utf8'),
+    formatProxyConfig(parseMachines(['a=10.0.0.1'])),
+  ].map((text) => text.match(/^ +(?:option )?srvtcpka.*/gm));
+  assert.equal(generated?.length, 4);
+  assert.deepEqual(shipped, generated);
 });
 
 test(
