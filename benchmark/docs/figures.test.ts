@@ -101,7 +101,7 @@ const formatRate = (operation: string): string => formatNumber(medianOf(operatio
 const formatCoreRate = (operation: string): string => formatNumber(1e6 / medianOf(operation, cpuMsPer1000));
 const pauses = [
   ...listCells('clients', /^(commands|subscriber):/),
-  ...listCells('one-url', /redis|subscriber/),
+  ...listCells('one-url', /redis|rueidis|subscriber/),
 ];
 
 const passages: Readonly<Record<string, readonly Passage[]>> = {

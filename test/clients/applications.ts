@@ -127,6 +127,14 @@ export const applications: readonly Application[] = [
     proxy: 'one URL',
   },
   {
+    name: 'rueidis with one URL',
+    language: 'go',
+    files: ['rueidis.go'],
+    packages: ['github.com/redis/rueidis'],
+    subscribes: true,
+    proxy: 'one URL',
+  },
+  {
     name: 'ioredis via HAProxy',
     language: 'node',
     files: ['haproxy.mjs'],

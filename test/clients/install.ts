@@ -81,7 +81,7 @@ export const toolchains: Readonly<Record<Language, Toolchain>> = {
     manifests: ['go.mod', 'go.sum'],
     install: (folder, versions) =>
       versions === 'latest'
-        ? run(folder, 'go', 'get', 'github.com/redis/go-redis/v9@latest')
+        ? run(folder, 'go', 'get', 'github.com/redis/go-redis/v9@latest', 'github.com/redis/rueidis@latest')
         : run(folder, 'go', 'mod', 'download'),
     build: async (folder, file) => {
       const program = join(folder, file.replace('.go', ''));

@@ -163,6 +163,11 @@ describe('a cluster from init behind its proxy', { skip: withoutLinux || without
     assert.deepEqual(await send(appLogin(), 'PING'), ['+OK', '+PONG']);
   });
 
+  test('a client that detects clusters finds one server', async () => {
+    const replies = await send(appLogin(), 'CLIENT SETINFO LIB-NAME rueidis', 'CLUSTER SLOTS');
+    assert.equal(replies[2], '-ERR This instance has cluster support disabled');
+  });
+
   test('the kernel probes a silent connection to a node within 15 s', async () => {
     await eventually(async () => {
       const redis = new Redis(appUrl(), { retryStrategy: null }).on('error', () => {});

@@ -123,10 +123,10 @@ function listUserJobs({ kubernetes, publish, folder }: JobOptions): readonly Job
       {
         'clients/pinned': `${failover} ${publishFlag}`,
         'clients/latest': `${failover} --latest`,
+        'clients/one-url': `${failover} --one-url ${publishFlag}`,
       },
     ),
     ...defineJobs(inNamespace, {
-      'clients/one-url': `${failover} --one-url ${publishFlag}`,
       'clients/beside-redis': `${failover} --beside-redis ${publishFlag}`,
       'clients/lost-quorum': `${failover} --only Celery --faults quorum,isolation`,
     }),

@@ -13,6 +13,7 @@
 import { createHash } from 'node:crypto';
 import { isIP } from 'node:net';
 
+import { proxyProtocolName } from '../../platform/tls/proxy-hello.ts';
 import { formatAddress } from '../../program/address.ts';
 import type { Machine } from './machines.ts';
 
@@ -59,6 +60,8 @@ defaults
   default-server ssl verify required ca-file ca.crt check inter 1s
   # A resumed TLS 1.2 session needs no key exchange, so a new connection costs a quarter.
   default-server ssl-max-ver TLSv1.2
+  # By this name the nodes recognise the proxy, and answer as one server, so that no client dials them directly.
+  default-server alpn ${proxyProtocolName}
   # Start even if a name is unknown.
   default-server init-addr libc,none
 

@@ -26,9 +26,10 @@ export interface PortProtocol {
   readonly matches: (firstByte: number, firstBytes: Uint8Array) => boolean | undefined;
   /**
    * Takes ownership of a connection from which nothing has been consumed. The implementation must attach its listeners before returning,
-   * and must eventually close the socket. It must also handle `end`, since the socket is left half-open after that event.
+   * and must eventually close the socket. It must also handle `end`, since the socket is left half-open after that event. `firstBytes`
+   * are the bytes by which the protocol was detected; they are still to be read from the socket.
    */
-  readonly accept: (socket: Socket) => void;
+  readonly accept: (socket: Socket, firstBytes?: Buffer) => void;
   /** Set if `accept` reads the socket directly rather than through `data` events. The socket then stays paused, so no bytes are lost. */
   readonly acceptsPaused?: true;
   /** Set if the protocol limits its connections itself. They then leave the reserve, where they could be evicted. */
@@ -183,7 +184,7 @@ export class SharedPort {
         return;
       }
       if (protocol.hasOwnLimit === true) this.#reserve.delete(socket);
-      protocol.accept(socket);
+      protocol.accept(socket, firstBytes);
       if (protocol.acceptsPaused !== true) socket.resume();
     };
     const onEnd = (): void => void socket.destroy();

@@ -4,11 +4,12 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect as connectPlainly, type Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { connect, type ConnectionOptions } from 'node:tls';
+import { connect, type ConnectionOptions, type TLSSocket } from 'node:tls';
 import { RecordingObserver } from '../../../test/support/platform/transport-contract-members.ts';
 import { SharedPort, type PortProtocol } from '../network/shared-port.ts';
 import { SystemClock } from '../system-clock.ts';
 import { ClientTls } from './client-tls.ts';
+import { proxyProtocolName } from './proxy-hello.ts';
 import { tlsFirstByte } from './tls-acceptor.ts';
 import { TlsCredentials } from './tls-credentials.ts';
 
@@ -45,8 +46,9 @@ async function openPort(
   const files = { ca: at('ca.crt'), cert: at('node.crt'), key: at('node.key') };
   const credentials = new TlsCredentials({ files, names: undefined, clock, observer });
   const served = [echo('redis', '*'), echo('http', 'G')];
-  const encrypted = new ClientTls({ credentials, requiresClientCertificate, clock, observer }).createProtocol(
-    (socket) => port.detectProtocol(socket, served),
+  const clientTls = new ClientTls({ credentials, requiresClientCertificate, clock, observer });
+  const encrypted = clientTls.createProtocol(
+    (socket) => port.detectProtocol(socket, clientTls.isProxied(socket) ? [echo('proxied', '*')] : served),
     (socket, reason) => port.detectProtocol(socket, [refusing(reason)]),
   );
   const peer: PortProtocol = {
@@ -71,7 +73,7 @@ async function answerTo(socket: Socket, request: string): Promise<string> {
   return answer;
 }
 
-function encrypted(port: number, options: ConnectionOptions = {}): Socket {
+function encrypted(port: number, options: ConnectionOptions = {}): TLSSocket {
   return connect({ host: '127.0.0.1', port, ca: read('ca.crt'), ...options });
 }
 
@@ -87,6 +89,24 @@ test('one port serves each client in its protocol, with and without TLS, and lea
   const greeting = encrypted(port, { servername: 'peer.mini-dynamo.invalid' });
   await assert.rejects(once(greeting, 'secureConnect'));
   assert.equal(peersMet, 1);
+});
+
+test('the proxy is recognised by its ALPN name, also in a resumed session, and no other client is', async (context) => {
+  const port = await openPort(context);
+  const asProxy: ConnectionOptions = { ALPNProtocols: [proxyProtocolName], maxVersion: 'TLSv1.2' };
+  const first = encrypted(port, asProxy);
+  const ticket = once(first, 'session');
+  assert.equal(await answerTo(first, '*1'), 'proxied *1');
+  const [session]: Buffer[] = await ticket;
+  const resumed = encrypted(port, { ...asProxy, session });
+  await once(resumed, 'secureConnect');
+  assert.ok(resumed.isSessionReused());
+  assert.equal(await answerTo(resumed, '*1'), 'proxied *1');
+  for (const other of [
+    { ALPNProtocols: ['h2'] },
+    { servername: proxyProtocolName, checkServerIdentity: () => undefined },
+  ])
+    assert.equal(await answerTo(encrypted(port, other), '*1'), 'redis *1');
 });
 
 test('a client without a valid certificate is refused if certificates are required, and both ends learn why', async (context) => {

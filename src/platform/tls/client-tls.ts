@@ -14,6 +14,7 @@ import type { Observer } from '../../ports/observer.ts';
 import { LogThrottle } from '../network/log-throttle.ts';
 import type { PortProtocol } from '../network/shared-port.ts';
 import { isPeerHello } from './peer-tls.ts';
+import { isProxyHello } from './proxy-hello.ts';
 import { TlsAcceptor, tlsFirstByte } from './tls-acceptor.ts';
 import type { TlsCredentials } from './tls-credentials.ts';
 import { describeCertificateError } from './tls-error.ts';
@@ -34,6 +35,7 @@ export class ClientTls {
   readonly #options: ClientTlsOptions;
   readonly #logThrottle = new LogThrottle();
   readonly #plaintextThrottle = new LogThrottle();
+  readonly #proxiedSockets = new WeakSet<Socket>();
 
   constructor(options: ClientTlsOptions) {
     this.#options = options;
@@ -42,6 +44,11 @@ export class ClientTls {
   /** When the server certificate's chain expires (wall-clock ms). Clients reject it after this time. */
   get certificateExpiresMs(): number {
     return this.#options.credentials.current().expiresMs;
+  }
+
+  /** Whether a decrypted connection comes from the proxy that `init` configures. Any client can claim that, so it grants nothing. */
+  isProxied(socket: Socket): boolean {
+    return this.#proxiedSockets.has(socket);
   }
 
   /**
@@ -58,7 +65,8 @@ export class ClientTls {
       clock,
       // With `rejectUnauthorized`, Node would close the connection without reporting the reason to either end.
       clientAuth: { requestCert: requiresClientCertificate, rejectUnauthorized: false },
-      onSecure: (socket) => {
+      onSecure: (socket, rawSocket) => {
+        if (this.#proxiedSockets.has(rawSocket)) this.#proxiedSockets.add(socket);
         const reason = requiresClientCertificate ? certificateProblem(socket) : undefined;
         if (reason === undefined) return onSecure(socket);
         this.#onFailed(socket.remoteAddress ?? 'an unknown address', reason);
@@ -68,7 +76,10 @@ export class ClientTls {
     });
     return {
       matches: (firstByte, firstBytes) => firstByte === tlsFirstByte && !isPeerHello(firstBytes),
-      accept: (socket: Socket) => acceptor.accept(socket),
+      accept: (socket, firstBytes) => {
+        if (firstBytes !== undefined && isProxyHello(firstBytes)) this.#proxiedSockets.add(socket);
+        acceptor.accept(socket);
+      },
       acceptsPaused: true,
     };
   }

@@ -23,8 +23,8 @@ export interface TlsAcceptorOptions {
   readonly clock: Clock;
   /** `limits.handshakeTimeoutMs` by default. */
   readonly handshakeTimeoutMs?: number | undefined;
-  /** Receives the connection once its handshake has succeeded. */
-  readonly onSecure: (socket: TLSSocket) => void;
+  /** Receives the connection once its handshake has succeeded, and the socket that `accept` was given. */
+  readonly onSecure: (socket: TLSSocket, rawSocket: Socket) => void;
   /** Called when a handshake fails. `address` is the remote address. */
   readonly onFailed: (address: string, reason: string) => void;
 }
@@ -99,8 +99,11 @@ export class TlsAcceptor {
   }
 
   #onSecure(socket: TLSSocket): void {
-    if (this.#removePending(connectionKey(socket))) this.#options.onSecure(socket);
-    else socket.destroy();
+    const key = connectionKey(socket);
+    const rawSocket = this.#pending.get(key)?.rawSocket;
+    this.#removePending(key);
+    if (rawSocket === undefined) socket.destroy();
+    else this.#options.onSecure(socket, rawSocket);
   }
 
   #onFailed(error: Error, socket: TLSSocket): void {

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { inspect } from 'node:util';
 import {
   collectPushes,
   SimulatedRedis,
@@ -33,6 +34,12 @@ class Host {
     const client = this.#redis.connect(this.harness.machine(node)) ?? assert.fail('the node serves');
     client.session.libraryName = library;
     if (name !== '') await client.call(`CLIENT SETNAME ${name}`);
+    return client;
+  }
+
+  async connectThroughProxy(library: string, name = ''): Promise<Client> {
+    const client = await this.connect(1, name, library);
+    client.session.isProxied = true;
     return client;
   }
 
@@ -418,4 +425,32 @@ test('the first INFO reports a cluster only in database 0, to what may be redis-
         `${library} ${version} ${database}`,
       );
     }
+  }));
+
+test('behind the proxy, the map is refused only to libraries that would detect a cluster by it', () =>
+  withHost({}, async (host) => {
+    const listRefused = async (client: Client): Promise<readonly string[]> => {
+      const names = ['SLOTS', 'SHARDS', 'NODES', 'INFO', 'KEYSLOT key'];
+      const replies = await Promise.all(names.map((name) => client.call(`CLUSTER ${name}`)));
+      return names.filter((_, index) => /cluster support disabled/.test(inspect(replies[index])));
+    };
+    for (const library of ['rueidis', 'valkey']) {
+      const client = await host.connectThroughProxy(library);
+      await client.call('CLUSTER SLOTS');
+      assert.match(String(await client.call('INFO')), /redis_mode:standalone[^]*cluster_enabled:0/);
+      assert.deepEqual(await listRefused(client), ['SLOTS', 'SHARDS']);
+      assert.deepEqual(await listRefused(await host.connectThroughProxy(library, 'cluster-mode')), []);
+      assert.deepEqual(await listRefused(await host.connect(1, '', library)), []);
+    }
+    for (const library of ['', 'ioredis', 'redis-py', 'node-redis', 'valkey-py', 'go-redis(,go1.26)'])
+      assert.deepEqual(await listRefused(await host.connectThroughProxy(library)), [], library);
+  }));
+
+test('a client that maps every address to the proxy finds a cluster, and lists all keys', () =>
+  withHost({}, async (host) => {
+    await host.write();
+    const client = await host.connectThroughProxy('redis-py');
+    await client.call('CLUSTER SLOTS');
+    assert.match(String(await client.call('INFO')), /cluster_enabled:1/);
+    assertEachHasAll(await list([client]));
   }));

@@ -12,6 +12,8 @@
  * In doubt, a node answers for all slots, since a duplicate harms less than an omission. A client is in doubt on all nodes once the map has
  * changed after a fetch, or once a connection has behaved like a standalone client's. A new fetch does not end the doubt, because another
  * process on that host may hold the old map. The doubt ends when the client has closed all its connections.
+ *
+ * The proxy from `init` leads all connections of a client to one node, so an undeclared connection through it always gets all slots.
  */
 
 import { slotOf } from '../../../core/ring/partitioner.ts';
@@ -37,6 +39,7 @@ export interface Connection {
   readonly name: string;
   readonly declaredMode: DeclaredMode | undefined;
   readonly isForwarded: boolean;
+  readonly isProxied: boolean;
   readonly server: { readonly database: Database };
 }
 
@@ -190,8 +193,9 @@ export class ClusterClients {
     return this.#isCandidate(session) && (this.#isProven(session) || this.#countVacancies(session) > 0);
   }
 
-  /** Whether an undeclared connection may belong to a cluster-mode client that is not in doubt. */
+  /** Whether an undeclared connection may belong to a cluster-mode client that reaches every node, and is not in doubt. */
   isTrusted(session: Connection): boolean {
+    if (session.isProxied) return false;
     const { declaredMode, applicationId } = session;
     return declaredMode === undefined && this.#clients.has(applicationId) && !this.#isInDoubt(applicationId);
   }
@@ -224,7 +228,7 @@ export class ClusterClients {
    */
   async isQueryingAllNodes(session: Connection, question: string): Promise<boolean> {
     if (session.declaredMode !== undefined) return session.declaredMode === 'cluster';
-    if (!this.#clients.has(session.applicationId)) return false;
+    if (session.isProxied || !this.#clients.has(session.applicationId)) return false;
     const query = this.#createQuery(session, question);
     this.#rememberQuery(query);
     if ((await this.#publish(query)) > 0) return true;

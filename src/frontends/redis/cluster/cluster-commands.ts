@@ -7,7 +7,7 @@ import { readsAsDeleted } from '../../../core/record/record.ts';
 import { slotCount, slotOf } from '../../../core/ring/partitioner.ts';
 import { clientLimits } from '../../client-limits.ts';
 import type { Command } from '../command/command.ts';
-import { formatForError, type Args } from '../command/command-args.ts';
+import { formatForError, toKeyword, type Args } from '../command/command-args.ts';
 import { defineCommand } from '../command/define-command.ts';
 import { scanKeyPages } from '../keys/key-pages.ts';
 import { parseInteger } from '../command/numbers.ts';
@@ -35,6 +35,15 @@ const syntax =
  * StackExchange.Redis refuses multi-key commands, and RedisInsight shows each key once per node.
  */
 const standaloneOnlyClients = { libraries: /^SE\.Redis/, names: /^redisinsight-/ };
+
+/**
+ * rueidis and valkey-go enter cluster mode if one of these subcommands succeeds, and then dial the nodes, so they are refused behind the
+ * proxy. Other libraries ask only if they are told to use cluster mode. They get the map, since they may map every address to the proxy.
+ */
+const clusterDetection = {
+  libraries: /^(?:rueidis|valkey$)/,
+  subcommands: new Set(['slots', 'shards']),
+};
 
 export const clusterCommands: readonly Command[] = [
   defineCommand(
@@ -67,14 +76,21 @@ function defineReadMode(name: string, summary: string, readsFromHome: boolean): 
 }
 
 function runCluster(session: Session, args: Args): Reply | Promise<Reply> {
-  const { libraries, names } = standaloneOnlyClients;
-  if (
-    session.declaredMode !== 'cluster' &&
-    (libraries.test(session.libraryName) || names.test(session.name))
-  ) {
+  if (session.declaredMode !== 'cluster' && (isStandaloneOnly(session) || wouldBypassProxy(session, args)))
     throw new CommandError('ERR This instance has cluster support disabled');
-  }
   return subcommands(session, args);
+}
+
+function isStandaloneOnly({ libraryName, name }: Session): boolean {
+  return standaloneOnlyClients.libraries.test(libraryName) || standaloneOnlyClients.names.test(name);
+}
+
+function wouldBypassProxy({ isProxied, libraryName }: Session, [, subcommand]: Args): boolean {
+  return (
+    isProxied &&
+    clusterDetection.libraries.test(libraryName) &&
+    clusterDetection.subcommands.has(toKeyword(subcommand))
+  );
 }
 
 const subcommands = createDispatcher<Session, Reply | Promise<Reply>>(`cluster ${syntax}`, {
