@@ -84,8 +84,9 @@ function tabulateByFault({ results, faults, installed }: Measured): Table {
       gapFields.map((field) => formatGap(select(results, { name, fault }), field)),
     ),
     formatLost(select(results, { fault })),
+    formatLoad(select(results, { fault })),
   ]);
-  return { columns: ['fault', ...gaps, 'lost writes'], rows };
+  return { columns: ['fault', ...gaps, 'lost writes', 'clients of the load'], rows };
 }
 
 function tabulateBySystem({ results, systems, faults }: Measured): Table {
@@ -107,6 +108,12 @@ function select(results: readonly Result[], wanted: Partial<Result>): readonly R
 
 function formatLost(results: readonly Result[]): string {
   return Math.max(0, ...results.map(({ lost }) => lost)).toLocaleString('en');
+}
+
+/** The distinct figures of all rounds. */
+function formatLoad(results: readonly Result[]): string {
+  const figures = new Set(results.flatMap(({ load }) => load?.figure ?? []));
+  return figures.size === 0 ? '–' : [...figures].join('; ');
 }
 
 function formatGap(results: readonly Result[], field: (typeof gapFields)[number]): string {

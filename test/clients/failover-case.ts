@@ -19,8 +19,9 @@ import {
   runInNetworkNamespace,
 } from '../e2e/faults/network-namespace.ts';
 import { waitTimeoutMs } from '../e2e/wait-timeout.ts';
-import { injectors, losesQuorum, proxyRiseMs, type Fault } from './faults.ts';
+import { injectors, losesQuorum, proxyRiseMs, type Fault, type Repair } from './faults.ts';
 import type { InstalledApplication } from './install.ts';
+import { isLoad, runLoad, type LoadResult } from './proxy-loads.ts';
 import { hostOf, initialize, machines, ports, repository, type System } from './servers.ts';
 import { Program, Site, victim } from './site.ts';
 
@@ -47,8 +48,10 @@ export interface Outcome {
   readonly lost: number;
   /** How often it has had to restart its worker. */
   readonly restarts: number;
-  /** With one URL: its lost connections, and the nodes that the proxy has marked down, after the repair or during a burst. */
+  /** With one URL: its lost connections, and the nodes that the proxy has marked down, after the repair or while no node fails. */
   readonly disruptions?: number;
+  /** How the clients of the case's load have fared, if it has one. */
+  readonly load?: LoadResult;
   /** Why the application has not recovered by itself; absent if it has. */
   readonly failure?: string;
   /** The end of its other output. */
@@ -153,9 +156,13 @@ async function runInFolder(given: Case, folder: string): Promise<readonly Outcom
   const proxied = given.applications.filter(({ proxy }) => proxy !== undefined);
   if (proxied.some(({ proxy }) => proxy === 'pass-through'))
     await startHaproxy(join(repository, 'deploy', 'haproxy.cfg'));
-  const markdowns = proxied.some(({ proxy }) => proxy === 'one URL')
-    ? await startHaproxy(join(folder, 'proxy.cfg'))
-    : [];
+  const markdowns: number[] = [];
+  const startProxy = async (port: number): Promise<void> => {
+    const [config, path] = [await readFile(join(folder, 'proxy.cfg'), 'utf8'), join(folder, `${port}.cfg`)];
+    await writeFile(path, config.replaceAll(`:${ports.proxy}`, `:${port}`));
+    await startHaproxy(path, markdowns);
+  };
+  if (proxied.some(({ proxy }) => proxy === 'one URL')) await startProxy(ports.proxy);
   const clustered = given.applications.filter(({ isClusterMode }) => isClusterMode);
   const tag = clustered.length > 0 ? await site.findVictimTag() : '';
   process.env['VICTIM_TAG'] = tag;
@@ -164,32 +171,47 @@ async function runInFolder(given: Case, folder: string): Promise<readonly Outcom
   await allWork('before the fault', waitTimeoutMs);
 
   const faultAtMs = Date.now();
-  const repair = await injectors[given.fault](site);
+  const { repair, load } = await inject(given.fault, site, startProxy);
   if (given.awaitsFailover) await site.failedOver();
   if (losesQuorum(given.fault)) await sleep(given.faultMsMin);
   else {
     await Promise.all([allWork('during the fault', given.faultMsMax), sleep(given.faultMsMin)]);
     await allWork('during the fault', given.faultMsMax);
   }
-  // A burst is no fault of a node, so nobody may be disconnected during it either.
-  const calmFromMs = given.fault === 'burst' ? faultAtMs : Date.now();
-  await repair();
+  // If no node has failed, nobody may be disconnected during the case either.
+  const calmFromMs = repair === undefined ? faultAtMs : Date.now();
+  await repair?.();
   const master = await site.settled();
   if (proxied.length > 0) await sleep(proxyRiseMs);
   await allWork('after the repair', given.faultMsMax);
   const endMs = Date.now();
-  return await Promise.all(
+  const outcomes = await Promise.all(
     all.map((each) =>
       outcomeOf(each, { faultAtMs, calmFromMs, endMs, markdowns }, (key) =>
         site.call(master, ports.client, 'SMEMBERS', each.application.isClusterMode ? tag + key : key),
       ),
     ),
   );
+  return outcomes.map((outcome) => ({ ...outcome, ...(load && { load }) }));
 }
 
-/** Starts HAProxy, and resolves to a growing list of the times at which it marks a node down. Throws if it refuses the configuration. */
-async function startHaproxy(configPath: string): Promise<readonly number[]> {
-  const markdowns: number[] = [];
+/** Starts a fault, or runs a load to its end. There is no repair if no node has failed. */
+async function inject(
+  fault: Fault,
+  site: Site,
+  startProxy: (port: number) => Promise<void>,
+): Promise<{ readonly repair: Repair | undefined; readonly load?: LoadResult }> {
+  if (!isLoad(fault)) return { repair: await injectors[fault](site) };
+  let repair: Repair | undefined;
+  const freeze = async (): Promise<void> => {
+    repair = await injectors.freeze(site);
+  };
+  const load = await runLoad[fault]({ freeze, startProxy });
+  return { repair, load };
+}
+
+/** Starts HAProxy, and adds to `markdowns` the times at which it marks a node down. Throws if it refuses the configuration. */
+async function startHaproxy(configPath: string, markdowns: number[] = []): Promise<void> {
   const haproxy = new Program(
     ['haproxy', '-db', '-n', '4000', '-f', configPath],
     '/',
@@ -197,7 +219,6 @@ async function startHaproxy(configPath: string): Promise<readonly number[]> {
   );
   await sleep(1_000);
   if (haproxy.hasExited) throw new Error(haproxy.log);
-  return markdowns;
 }
 
 async function outcomeOf(

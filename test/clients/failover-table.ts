@@ -10,6 +10,7 @@
  * `--faults quorum,isolation` takes two machines away for 20 s. A client must then recover afterwards, whatever its gap.
  *
  * `--one-url` prints the table for the proxy from `init`, which has more faults and stricter bars. The hung disk needs strace.
+ * Its rows with many clients are in `proxy-loads.ts`.
  *
  * `--beside-redis` prints the table of the README: the writes that ioredis loses with this store and with Redis, also in a partition.
  *
@@ -25,12 +26,15 @@ import { drills, oneUrlNames, type Result } from './drills.ts';
 import { runCase } from './failover-case.ts';
 import { faults, losesQuorum, type Fault } from './faults.ts';
 import { install } from './install.ts';
+import { recoveryMsMax } from './proxy-loads.ts';
 import { systems, type System } from './servers.ts';
 
 const oneUrlGapsMsMax: Partial<Record<Fault, number>> = {
   kill: 1_000,
   restart: 1_000,
   limp: 10_000,
+  crowd: recoveryMsMax,
+  pool: recoveryMsMax,
 };
 
 const { values } = parseArgs({
@@ -117,9 +121,10 @@ function missesBar({
   commandGapMs,
   messageGapMs = 0,
   disruptions = 0,
+  load,
 }: Result): boolean {
   if (isBaseline(system)) return false;
-  if (failure !== undefined || lost > 0) return true;
+  if (failure !== undefined || lost > 0 || load?.meetsBar === false) return true;
   return (
     !losesQuorum(fault) &&
     (disruptions > 0 || Math.max(commandGapMs, messageGapMs) >= gapMsMaxOf(name, fault))

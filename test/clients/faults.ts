@@ -3,30 +3,29 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { machines, ports } from './servers.ts';
+import { loads, type Load } from './proxy-loads.ts';
+import { machines } from './servers.ts';
 import { Program, victim, type Site } from './site.ts';
 
 /** The faults that every client is tested with. */
 export const masterFaults = ['kill', 'freeze', 'cable'] as const;
 /** The faults that the proxy from `init` is tested with. */
-export const proxyFaults = [...masterFaults, 'restart', 'partition', 'disk', 'limp', 'burst'] as const;
+export const proxyFaults = [...masterFaults, 'restart', 'partition', 'disk', 'limp', ...loads] as const;
 export const faults = [...proxyFaults, 'quorum', 'isolation'] as const;
 export type Fault = (typeof faults)[number];
 
 /** Whether the fault takes two of the three machines, so that no application has to work until it ends. */
 export const losesQuorum = (fault: Fault): boolean => fault === 'quorum' || fault === 'isolation';
 
-type Repair = () => unknown;
+export type Repair = () => unknown;
 
 /** Longer than the proxy's two checks, after which it uses a node again. */
 export const proxyRiseMs = 3_000;
-const burstConnections = 3_000;
 
 /** Each function starts its fault, and returns the function that ends it. */
-export const injectors: Readonly<Record<Fault, (site: Site) => Repair | Promise<Repair>>> = {
+export const injectors: Readonly<Record<Exclude<Fault, Load>, (site: Site) => Repair | Promise<Repair>>> = {
   kill: (site) => kill(site, [victim]),
   quorum: (site) => kill(site, machines.slice(0, 2)),
   isolation: (site) => kill(site, machines.slice(1)),
@@ -72,16 +71,6 @@ export const injectors: Readonly<Record<Fault, (site: Site) => Repair | Promise<
       isLimping = false;
       return limping;
     };
-  },
-  burst: async () => {
-    const sockets = Array.from({ length: burstConnections }, () => connect(ports.proxy, '127.0.0.1'));
-    await Promise.all(
-      sockets.map(async (socket) => {
-        socket.write(`AUTH app ${process.env['REDIS_PASSWORD'] ?? ''}\r\n`);
-        assert.equal(String(await Promise.race([once(socket, 'data'), once(socket, 'end')])), '+OK\r\n');
-      }),
-    );
-    return () => sockets.map((socket) => socket.destroy());
   },
 };
 

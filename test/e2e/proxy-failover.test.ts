@@ -9,7 +9,7 @@ import assert from 'node:assert/strict';
 import type { ChildProcess } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -21,75 +21,13 @@ import { Redis } from 'ioredis';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { withoutLinux, withoutProgram } from '../support/skips.ts';
 import { eventually, until } from '../support/wait.ts';
-import { Program } from './failover/client-port-clients.ts';
-import { serverPath } from './failover/documented-proxies.ts';
+import { Haproxy, listHealthy } from './failover/init-proxy.ts';
 import { repositoryRoot, runCommand } from './run-command.ts';
 import { spawnNode } from './serve-process.ts';
 
 const host = '127.0.0.1';
 const ids = ['n1', 'n2', 'n3'];
 const writesPerPhase = 50;
-
-/** A row of HAProxy's `show stat`, by column. */
-type ServerRow = Readonly<Record<string, string | undefined>>;
-
-/** HAProxy in a folder of its own, with a cluster's `proxy.cfg`. */
-class Haproxy {
-  readonly port: number;
-  readonly program: Program;
-  readonly #socketPath: string;
-
-  constructor(options: { readonly clusterFolder: string; readonly caPath: string; readonly port: number }) {
-    const { clusterFolder, caPath, port } = options;
-    const folder = join(clusterFolder, String(port));
-    const [configPath, statsPath] = [join(folder, 'proxy.cfg'), join(folder, 'stats.cfg')];
-    this.port = port;
-    this.#socketPath = join(folder, 'stats');
-    mkdirSync(folder);
-    copyFileSync(caPath, join(folder, 'ca.crt'));
-    const config = readFileSync(join(clusterFolder, 'proxy.cfg'), 'utf8');
-    assert.ok(config.includes(`bind ${host}:6380\n`), config);
-    writeFileSync(configPath, config.replace(`bind ${host}:6380`, `bind ${host}:${port}`));
-    writeFileSync(statsPath, `global\n  stats socket ${this.#socketPath}\n`);
-    const files = ['-f', configPath, '-f', statsPath];
-    this.program = new Program('haproxy', [serverPath('haproxy'), '-db', '-n', '100', ...files]);
-  }
-
-  /** The servers of the backend that carries the traffic, and of the one that finds the master. Empty until the proxy has started. */
-  async readServers(): Promise<Readonly<Record<'traffic' | 'master', readonly ServerRow[]>>> {
-    this.program.assertRunning();
-    const socket = connect(this.#socketPath);
-    socket.write('show stat -1 4 -1\n');
-    const table = await text(socket).catch(() => '');
-    const [columns = [], ...lines] = table.split('\n').map((line) => line.replace(/^# /, '').split(','));
-    const rows = lines.map((cells) => Object.fromEntries(columns.map((name, index) => [name, cells[index]])));
-    return {
-      traffic: rows.filter((row) => row['pxname'] === 'mini-dynamo'),
-      master: rows.filter((row) => row['pxname'] === 'mini-dynamo-master'),
-    };
-  }
-
-  /** Waits until all nodes pass their checks and exactly one is the master. Resolves to its id. */
-  async waitForMaster(): Promise<string> {
-    let masters: readonly string[] = [];
-    await until(
-      async () => {
-        const { traffic, master } = await this.readServers();
-        masters = listHealthy(master);
-        return masters.length === 1 && listHealthy(traffic).length === traffic.length;
-      },
-      () => this.program.output,
-    );
-    return masters[0] ?? '';
-  }
-}
-
-/** A server is `UP` before its first check, so the result of the last check counts too. */
-function listHealthy(rows: readonly ServerRow[]): readonly string[] {
-  return rows
-    .filter((row) => row['status'] === 'UP' && row['check_status']?.endsWith('L7OK') === true)
-    .map((row) => row['svname'] ?? '');
-}
 
 describe('a cluster from init behind its proxy', { skip: withoutLinux || withoutProgram('haproxy') }, () => {
   const nodes = new Map<string, ChildProcess>();

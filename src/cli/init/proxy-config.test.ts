@@ -37,6 +37,7 @@ test(
       .replace('parse-resolv-conf', `nameserver test 127.0.0.1:${await startDns(context, hosts)}`)
       .replace('libc,none', 'none')
       .replace(' check inter', ' inter')
+      .replaceAll(/ track \S+/g, '')
       .replace(/bind .*/, 'bind unix@proxy');
     writeFileSync(join(cwd, 'proxy.cfg'), config);
     writeFileSync(join(cwd, 'ca.crt'), rootCertificates[0] ?? '');

@@ -5,6 +5,11 @@
  * `SENTINEL MASTER` steers new connections, so that they join the old ones after a node has returned. The master is not required: a proxy
  * that cannot reach it still serves.
  *
+ * A rush of TLS handshakes would delay the checks until all nodes count as down. HAProxy cannot limit concurrent handshakes, so the file counts
+ * them, and queues new connections while too many are unfinished. A failed handshake never finishes, so the counts restart each second.
+ * `rate-limit sessions` would not do: its queue is the kernel's, where new connections wait behind abandoned ones until they are abandoned
+ * too. `abortonclose` takes a half-closed client for gone, so only the queue has it.
+ *
  * No two sections may share a name, even if they are of different kinds: HAProxy refuses that from version 3.3 on.
  *
  * The last line is a checksum of the others, by which `init` tells its own file from an edited one.
@@ -30,6 +35,8 @@ export function formatProxyConfig(machines: readonly Machine[], { isSidecar = fa
   // The nodes choose the first healthy id as the next master, so with this order the proxy's own choice is the same.
   const sorted = machines.toSorted((left, right) => (left.name < right.name ? -1 : 1));
   const servers = sorted.map(formatServer).join('');
+  const carriers = `${servers}${isSidecar ? '' : formatBackups(sorted.filter(hasHostName))}`;
+  const trackers = carriers.replaceAll(/^ {2}server (\S+).*/gm, '$& track mini-dynamo/$1');
   const masterRules = sorted.map(
     ({ name }) => `  use-server ${name} if { srv_is_up(mini-dynamo-master/${name}) }\n`,
   );
@@ -65,16 +72,43 @@ defaults
   # Start even if a name is unknown.
   default-server init-addr libc,none
 
-# A new connection goes to the master, or else to the first healthy node. Only an unhealthy node loses its connections.
-listen mini-dynamo
+# A burst of handshakes would delay the checks, and so disconnect everyone. So a connection queues if the nodes fall behind.
+frontend mini-dynamo-clients
   bind ${proxyAddress}
-  # A burst of handshakes would delay the checks, and so disconnect everyone. Further connections wait.
-  rate-limit sessions 200
+  # For each second, the handshakes that have started (gpc0) and finished (gpc1).
+  stick-table type integer size 100k expire 2s store gpc0,gpc1
+  tcp-request content track-sc0 date
+  tcp-request content set-var(txn.finished) sc_get_gpc1(0)
+  # The nodes are behind if 64 are unfinished. Lines with the same name are alternatives.
+  acl behind sc_get_gpc0(0),sub(txn.finished) ge 64
+  acl crowded be_sess_rate(mini-dynamo) ge 200
+  acl crowded queue(mini-dynamo-queue) gt 0
+  use_backend mini-dynamo-queue if behind crowded
+  default_backend mini-dynamo
+
+# A new connection goes to the master, or else to the first healthy node. Only an unhealthy node loses its connections.
+backend mini-dynamo
+  tcp-request content sc-inc-gpc0(0)
+  tcp-response content sc-inc-gpc1(0)
   balance first
   option redispatch 1
   option httpchk GET /ready?keys=most
   default-server fall 2 rise 2 on-marked-down shutdown-sessions
-${masterRules.join('')}${servers}${isSidecar ? '' : formatBackups(sorted.filter(hasHostName))}
+${masterRules.join('')}${carriers}
+# Lets 100 connections a second through to the first healthy node, and drops those whose client has gone.
+backend mini-dynamo-queue
+  option abortonclose
+  timeout queue 10m
+  balance first
+  default-server no-check on-marked-down shutdown-sessions
+  # HAProxy's queue limits connections, not their rate, so a closed port sets the pace. Each connection first dials this port, is refused,
+  # and keeps one of the 100 places for the second that HAProxy waits before a retry. It is then redispatched to a node.
+  # Nothing may listen on the port, and no firewall may block it.
+  server queue:gate 127.0.0.1:1 weight 0 maxconn 100
+  use-server queue:gate if TRUE
+  option redispatch 2
+  retries 6
+${trackers}
 # Carries no traffic. "DOWN" here only means "not the master", whose run id is the SHA-1 of its name.
 backend mini-dynamo-master
   option tcp-check

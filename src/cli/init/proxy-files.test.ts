@@ -25,7 +25,7 @@ async function createFolder(context: TestContext) {
   };
   const listServers = (file = 'proxy.cfg'): string =>
     readFileSync(at(file), 'utf8')
-      .match(/(?<=use-server )\S+/g)
+      .match(/(?<=use-server )\S+(?= if \{)/g)
       ?.join() ?? '';
   assert.match(init('b=10.0.0.2', 'a=10.0.0.1'), /redis:\/\/app:TOKEN@127\.0\.0\.1:6380/);
   return { at, init, listServers };
