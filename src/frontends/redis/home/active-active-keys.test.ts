@@ -212,6 +212,35 @@ test('a hinted expiry update does not revive a purged key in the other region [s
     await world.sleep(second);
   }));
 
+test('a hinted expiry update reaches the other region only through a replica [slow]', () =>
+  withTwoRegions({ nodes: 5 }, async (regions) => {
+    const { eu, us, until, world } = regions;
+    const ask = await enableSessions(regions);
+    const key = bytes('sess:7');
+    const replicaIds = eu.placement.replicaIds(partitionOf(murmur3.tokenOf(key), eu.placement.partitions));
+    const fallbacks = eu.nodes.filter(({ id }) => !replicaIds.includes(id));
+    assert.equal(await ask(eu.nodes[0], 'SET sess:7 in EX 900'), 'OK');
+    await until(() => areInSync(regions));
+    const coordinator = apiOf(fallbacks[0]);
+    const { record } = (await coordinator.get({ key })) as { readonly record?: StoredRecord };
+    assert.ok(record !== undefined);
+    eu.network.partition(
+      replicaIds,
+      [...fallbacks, ...us.nodes].map(({ id }) => id),
+    );
+    await world.sleep(5 * second);
+    // This update removes the expiry.
+    const { dot, value } = record.version;
+    const writeTimes = computeExpiryUpdateTimes(record, coordinator.wallNow());
+    const update = { key, value, context: dot, originalVersion: dot, writeTimes };
+    assert.equal((await coordinator.put(update)).kind, 'stored');
+    await world.sleep(2 * second);
+    assert.ok(Number(await ask(us.nodes[0], 'TTL sess:7')) > 0);
+    eu.network.heal();
+    await until(() => fallbacks.every(({ store }) => store?.hints().length === 0) && areInSync(regions));
+    assert.equal(await ask(us.nodes[0], 'TTL sess:7'), -1);
+  }));
+
 test('a hinted expiry update does not revive a purged key through a read [slow]', () =>
   withPurgedSession(async ({ eu, world }, { replicas, fallbacks: [fallback] }) => {
     // The fallback reaches neither the target of its hint nor the first replica, which would send it the floor.
