@@ -30,6 +30,7 @@ const podSchema = z.object({
           valueFrom: z.object({ secretKeyRef: named.extend({ key: z.string() }).optional() }).optional(),
         }),
       ),
+      resources: z.looseObject({ requests: z.unknown().optional() }),
       volumeMounts: z.array(named.extend({ mountPath: z.string() })),
       readinessProbe: z
         .object({ httpGet: z.object({ path: z.string(), scheme: z.string().default('HTTP') }) })

@@ -61,6 +61,36 @@ test(
   },
 );
 
+/** The requests of the nodes' container and of the backup job's. */
+function renderRequests(options: readonly string[]): readonly unknown[] {
+  const yaml = render(options);
+  const pods = [findManifest(yaml, 'StatefulSet'), findManifest(yaml, 'CronJob').spec.jobTemplate];
+  return pods.map(({ spec }) => spec.template.spec.containers[0].resources.requests);
+}
+
+test('a default request is lowered to the limit, in every notation of a quantity', { skip }, () => {
+  const lower = ['768Mi', '0.75Gi', '.5Gi', '1G', '786432Ki', '900000k', '1e9', '8E+8', '805306368000m', 8e8];
+  for (const memory of [...lower, '1024Mi', '1.1G', '2e9', '1Ti', '1E', 2 ** 31]) {
+    const [requests] = renderRequests(['--set-json', `resources.limits.memory=${JSON.stringify(memory)}`]);
+    assert.deepEqual(requests, { cpu: '500m', memory: lower.includes(memory) ? memory : '1Gi' });
+  }
+  const limits = 'resources.limits.cpu=0.25,backup.resources.limits.cpu=50m,backup.resources.limits.memory=200000000';
+  assert.deepEqual(renderRequests(['--set', limits]), [
+    { cpu: '0.25', memory: '1Gi' },
+    { cpu: '50m', memory: 200_000_000 },
+  ]);
+});
+
+test("a user's own request is kept, and limits and requests may be missing", { skip }, () => {
+  for (const [values, requests] of [
+    ['resources.requests.memory=4Gi', { cpu: '500m', memory: '4Gi' }],
+    ['resources.limits=null', { cpu: '500m', memory: '1Gi' }],
+    ['resources.requests=null,resources.limits.memory=768Mi', undefined],
+    ['resources=null', undefined],
+  ] as const)
+    assert.deepEqual(renderRequests(['--set', values])[0], requests, values);
+});
+
 /** Runs one attempt of the hook, for a node that cannot be spared. `errors` are those of DNS for the API server and for the Service. */
 function endsWait(
   possible: boolean,
