@@ -128,4 +128,12 @@ export const quorumWriteMutations: readonly Mutation[] = [
     replace: '',
     tests: ['src/replica/requests/coordinator/coordinator.test.ts'],
   },
+  {
+    name: 'routes-refuse-unmet-w',
+    guarantee: 'a route that ignores `w` refuses a value that it would not meet',
+    file: 'src/frontends/http/ignored-durability.ts',
+    find: 'if (Number(value) <= metCount) continue;',
+    replace: 'if (Number(value) <= metCount + 1) continue;',
+    tests: ['src/frontends/http/ignored-durability.test.ts'],
+  },
 ];

@@ -24,7 +24,7 @@ test('a route refuses an expiry that it would ignore, and accepts other paramete
     for (const query of ['ttl=5', 'a=1&expires_at=5', 'TTL=5', '%74tl=5', 'EX=5', 'pxat=5'])
       assert.match(await post(`${url}${path}?${query}`, body), /^400 .*is not valid for POST/s, path + query);
     assert.equal(await db.get('k'), undefined);
-    assert.match(await post(`${url}${path}?trace=ttl&next=%&w=3`, body), /^20/, path);
+    assert.match(await post(`${url}${path}?trace=ttl&next=%&w=2`, body), /^20/, path);
     assert.equal(await db.command('DEL', 'k'), 1);
   }
 });

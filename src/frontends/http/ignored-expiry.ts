@@ -1,4 +1,4 @@
-/** Refuses an expiry in the query of a route that would ignore it, and so store keys that never expire. Other parameters are not checked. */
+/** Refuses an expiry in the query of a route that would ignore it, and so store keys that never expire. */
 
 import { badRequest } from '../../core/errors.ts';
 

@@ -143,14 +143,14 @@ export class Router {
       keysRoute(node),
       keyTreeRoute(node),
       keyInfoRoute(node),
-      batchRoute(options.batches, valueBytesMax),
+      batchRoute(options.batches, node, valueBytesMax),
       ...recentRoutes(options),
       ...(redis === undefined
         ? []
         : [
-            ...commandsRoutes(redis, valueBytesMax, () => node.timestampNow()),
+            ...commandsRoutes(redis, node, valueBytesMax),
             commandWaitRoute({ ...options, redis, streams }),
-            ...redisRoutes(redis, pubsubStreams),
+            ...redisRoutes(redis, node, pubsubStreams),
           ]),
       transactionRoute(options),
       ...pubsubRoutes(pubsubStreams, pubsubOptions),

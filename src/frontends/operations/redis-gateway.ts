@@ -79,6 +79,8 @@ export interface CommandWait {
 
 export interface RedisGateway {
   readonly commands: readonly CommandHelp[];
+  /** Whether a command, with its arguments, may write keys. */
+  readonly isWrite: (args: readonly Buffer[]) => boolean;
   /** Whether any client is running `MONITOR`. */
   isMonitored(): boolean;
   /** Shows a request that does not go through `run` to those clients. */

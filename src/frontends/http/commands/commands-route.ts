@@ -6,10 +6,12 @@
 
 import * as z from 'zod';
 import { badRequest, StoreError } from '../../../core/errors.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
 import { deadlineRefusal } from '../../../replica/requests/api/write-validation.ts';
 import type { RedisGateway } from '../../operations/redis-gateway.ts';
 import { decodeBase64 } from '../../values/json-key.ts';
 import { identifyClient } from '../client-name.ts';
+import { refuseIgnoredDurability } from '../ignored-durability.ts';
 import { validateInput } from '../validate-input.ts';
 import { parseCommands, type ArgumentCodec } from './command-arguments.ts';
 import {
@@ -46,21 +48,22 @@ const argumentCodec: ArgumentCodec = {
 
 export function commandsRoutes(
   redis: RedisGateway,
+  node: Pick<NodeApi, 'ring' | 'timestampNow'>,
   bodyBytesMax: number,
-  timestampNow: () => number,
 ): readonly Route[] {
   const runRoute = routeWithCommands(
     'POST /commands',
     documentedSchema,
     bodyBytesMax,
-    async ({ body, exchange }) => {
+    async ({ body, query, exchange }) => {
       const { commands, together: isTransaction = false } = validateInput(validationSchema, body);
       const calls = (await parseCommands(commands, argumentCodec)).map((command, index) => {
         if (typeof command === 'string') throw badRequest(`commands.${index}: ${command}`);
         return command;
       });
+      if (query !== '' && calls.some(redis.isWrite)) refuseIgnoredDurability(query, { node });
       // Do not run the commands after the client's deadline, since it may already have retried through another node.
-      if (timestampNow() > (exchange.clientDeadlineMs ?? Infinity))
+      if (node.timestampNow() > (exchange.clientDeadlineMs ?? Infinity))
         throw new StoreError(deadlineRefusal.code, deadlineRefusal.message);
       const { user, remoteAddress: address, reservation } = exchange;
       const replies = await redis.run({

@@ -16,10 +16,12 @@
 import * as z from 'zod';
 
 import { badRequest } from '../../../core/errors.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
 import type { GatewayRequest, RedisGateway } from '../../operations/redis-gateway.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { identifyClient } from '../client-name.ts';
 import type { ClientReply } from '../connection/client-reply.ts';
+import { refuseIgnoredDurability } from '../ignored-durability.ts';
 import { parseCommands, type ArgumentCodec, type ParsedCommand } from './command-arguments.ts';
 import { percentDecode } from '../kv/key-path.ts';
 import type { PubSubStreams, StreamFormat } from '../pubsub-routes.ts';
@@ -55,12 +57,13 @@ const argumentCodec: ArgumentCodec = {
 
 const bodyBytesMax = clientLimits.redisRequestBytesMax;
 
-export function redisRoutes(redis: RedisGateway, streams: PubSubStreams): readonly Route[] {
+export function redisRoutes(redis: RedisGateway, node: Pick<NodeApi, 'ring'>, streams: PubSubStreams): readonly Route[] {
   const runCalls = async (
-    exchange: ClientReply,
+    { query, exchange }: Pick<PathRequest, 'query' | 'exchange'>,
     calls: readonly Args[],
     options: Partial<Pick<GatewayRequest, 'isTransaction' | 'isReadOnly'>> = {},
   ): Promise<ResultReader> => {
+    if (query !== '' && calls.some(redis.isWrite)) refuseIgnoredDurability(query, { node });
     const { user, remoteAddress: address, requestHeaders, reservation } = exchange;
     const replies = await redis.run({
       calls,
@@ -79,28 +82,29 @@ export function redisRoutes(redis: RedisGateway, streams: PubSubStreams): readon
     const args = [...parsePathArgs(path, '/redis/'), ...bodyArg, ...parseQueryArgs(query)];
     const isReadOnly =
       mayBeForged(exchange.method, exchange.requestHeaders) && !hasExplicitToken(exchange, { path, query });
-    return await buildSingleResponse(await runCalls(exchange, [args], { isReadOnly }));
+    // The query has become part of the command.
+    return await buildSingleResponse(await runCalls({ query: '', exchange }, [args], { isReadOnly }));
   };
   const subscribe = (kind: 'channels' | 'patterns', { path, exchange }: PathRequest): undefined => {
     const names = parsePathArgs(path, kind === 'channels' ? '/redis/subscribe/' : '/redis/psubscribe/');
     streams.open(exchange, { channels: [], patterns: [], [kind]: names }, upstashStreamFormat(kind, names));
   };
   return [
-    routeWithCommands('POST /redis', commandSchema, bodyBytesMax, async ({ body, exchange }) => {
+    routeWithCommands('POST /redis', commandSchema, bodyBytesMax, async ({ body, ...request }) => {
       const calls = requireAllValid(await parseCommands([requireArray(body)], argumentCodec));
-      return await buildSingleResponse(await runCalls(exchange, calls));
+      return await buildSingleResponse(await runCalls(request, calls));
     }),
-    routeWithCommands('POST /redis/pipeline', commandsSchema, bodyBytesMax, async ({ body, exchange }) => {
+    routeWithCommands('POST /redis/pipeline', commandsSchema, bodyBytesMax, async ({ body, ...request }) => {
       const parsed = await parseCommands(requireCommandList(body), argumentCodec);
       const results = await runCalls(
-        exchange,
+        request,
         parsed.filter((args) => typeof args !== 'string'),
       );
       return await buildResponse(200, arrayJson(results.resultsFor(parsed)));
     }),
-    routeWithCommands('POST /redis/multi-exec', commandsSchema, bodyBytesMax, async ({ body, exchange }) => {
+    routeWithCommands('POST /redis/multi-exec', commandsSchema, bodyBytesMax, async ({ body, ...request }) => {
       const calls = requireAllValid(await parseCommands(requireCommandList(body), argumentCodec));
-      const results = await runCalls(exchange, calls, { isTransaction: true });
+      const results = await runCalls(request, calls, { isTransaction: true });
       // A refused transaction returns a single error instead of one reply per command.
       if (results.isError) return await buildSingleResponse(results);
       results.enterArray();

@@ -9,9 +9,11 @@ import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
 import * as z from 'zod';
 import { assert, StoreError } from '../../../core/errors.ts';
 import { RequestTimeline } from '../../../core/latency/request-timeline.ts';
+import type { NodeApi } from '../../../replica/node-api.ts';
 import { Reservation, type ReplyOrder } from '../../memory/reservation.ts';
 import type { ClientReply } from '../connection/client-reply.ts';
 import { renderError, type ErrorReply } from '../connection/error-reply.ts';
+import { refuseIgnoredDurability } from '../ignored-durability.ts';
 import type { IncomingBody, KeyRequestContext } from '../kv/key-request-context.ts';
 import type { ReplyRecorder } from '../kv/reply-recorder.ts';
 import { json, routeWithBody, type Route } from '../route.ts';
@@ -73,12 +75,18 @@ interface Batch {
   replyBytes: number;
 }
 
-export function batchRoute({ serve, replyRecorder }: BatchServices, valueBytesMax: number): Route {
+export function batchRoute(
+  { serve, replyRecorder }: BatchServices,
+  node: Pick<NodeApi, 'ring'>,
+  valueBytesMax: number,
+): Route {
   return routeWithBody(
     'POST /keys/batch',
     'user',
     bodySchema,
-    async ({ body: { method, requests }, exchange }) => {
+    async ({ body: { method, requests }, query, exchange }) => {
+      if (query !== '' && method === 'PUT')
+        refuseIgnoredDurability(query, { node, advice: 'add it to the path of each request' });
       // A long poll would hold up the other keys.
       const { prefer: _wait, 'transfer-encoding': _framing, ...headers } = exchange.requestHeaders;
       const batch = { method, exchange, headers, replyRecorder, replyBytes: 0 };

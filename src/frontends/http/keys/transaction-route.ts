@@ -16,12 +16,13 @@ import { badRequest } from '../../../core/errors.ts';
 import { wallMsMax } from '../../../core/clock/hybrid-logical-clock.ts';
 import { keyBytes, keyToString } from '../../../core/record/key-bytes.ts';
 import { ttlStartMs, type TimeBounds } from '../../../core/clock/time-bounds.ts';
-import type {
-  Mutation,
-  CurrentValue,
-  KeyMutation,
-  MultiKeyDecision,
-  UpdateInput,
+import {
+  hasMutation,
+  type Mutation,
+  type CurrentValue,
+  type KeyMutation,
+  type MultiKeyDecision,
+  type UpdateInput,
 } from '../../../replica/requests/api/update-request.ts';
 import type { User } from '../../access/users.ts';
 import type { NodeAccess } from '../../operations/execute-operation.ts';
@@ -30,6 +31,7 @@ import type { FinishedTransaction } from '../../recent/prefix-traffic.ts';
 import type { RequestHistory } from '../../recent/request-history.ts';
 import { commandSchema, toCommandArgs } from '../commands/command-arguments.ts';
 import { clientLimits } from '../../client-limits.ts';
+import { refuseIgnoredDurability } from '../ignored-durability.ts';
 import { runAtomicUpdate, parseRetryOf, type UpdateClient } from '../kv/atomic-writes.ts';
 import { validateInput, integerSchema } from '../validate-input.ts';
 import { parseEntityTags, formatEntityTag } from '../kv/entity-tag.ts';
@@ -120,9 +122,11 @@ export function transactionRoute(options: TransactionServices & { readonly value
     'POST /keys',
     'user',
     bodySchema,
-    async ({ body, exchange }) => {
+    async ({ body, query, exchange }) => {
       const transaction = parseTransaction(options, exchange, body);
       const { updates, keys } = transaction;
+      if (query !== '' && (transaction.operations !== undefined || hasMutation(updates)))
+        refuseIgnoredDurability(query, { node: store.node, isAtomic: true });
       const refusal = checkPermissions(exchange.user, transaction);
       if (refusal !== undefined) {
         exchange.refuse(refusal);

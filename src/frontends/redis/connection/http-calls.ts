@@ -45,6 +45,11 @@ export async function runHttpCalls(server: DatabaseContext, request: GatewayRequ
   }
 }
 
+/** Implements `RedisGateway.isWrite`. */
+export function isWriteCall(args: readonly Buffer[]): boolean {
+  return mayWrite(args) && lookupCommand(args).flags.includes('write');
+}
+
 async function runInSession(session: Session, request: GatewayRequest): Promise<Buffer> {
   const { calls, isTransaction } = request;
   const metered = request.reservation && { reservation: request.reservation, order: 0, usedBytes: 0 };
