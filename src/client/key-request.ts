@@ -5,6 +5,7 @@ import { isConditionalWrite, toPost } from './conditional-write.ts';
 import type { ClientRequest, ClientSession, ClientResponse } from './failover.ts';
 import type { Key } from './read-result.ts';
 import { encodeKey } from './key-path.ts';
+import { markSeen } from './missing-reads.ts';
 import type { DeleteOptions, RequestOptions } from './options.ts';
 
 export interface KeyRequest {
@@ -46,7 +47,9 @@ export async function sendKeyRequest(session: ClientSession, request: KeyRequest
     skipsQueue,
     queueTicket,
   };
-  return await (joinBatch(session, plain) ?? session.send(isConditionalWrite(plain) ? toPost(plain) : plain));
+  const response = await (joinBatch(session, plain) ?? session.send(isConditionalWrite(plain) ? toPost(plain) : plain));
+  if (method === 'GET' && response.status !== 404) markSeen(session, key);
+  return response;
 }
 
 /** The headers for the conditions of a write. Throws a `TypeError` for options that contradict each other. */

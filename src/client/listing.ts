@@ -1,5 +1,6 @@
 /** The two listings of `GET /keys`: all keys in no particular order, and the keys of one key group in order, with their values. */
 
+import { markSeen } from './missing-reads.ts';
 import type { ClientSession } from './failover.ts';
 import type { KeyDecoder } from './key-decoding.ts';
 import { compareKeys, encodeKey } from './key-path.ts';
@@ -41,7 +42,9 @@ export async function* scanKeys(
     const path = `/keys?cursor=${cursor}&${prefixQuery}`;
     const response = await session.send({ method: 'GET', path, signal, timeoutMs });
     const page = decodeValue(response, 'json') as KeysPage<KeyFields>;
-    for (const fields of page.keys) yield parseKeyFields(fields) ?? '';
+    const keys = page.keys.map((fields) => parseKeyFields(fields) ?? '');
+    for (const key of keys) markSeen(session, key);
+    yield* keys;
     cursor = page.cursor;
   }
 }
@@ -78,6 +81,7 @@ export async function listPage<Value, K extends Key>(
   const page = decodeValue(response, 'json') as KeysPage<KeyFields & ValueEntry>;
   const entries = page.keys.map((entry) => {
     const key = decodeKey(parseKeyFields(entry) ?? '');
+    markSeen(session, key);
     const { version, expiresAtMs, ...stored } = parseValueEntry(entry);
     const value = namingKey(key, () => decodeValue(stored, as)) as Value;
     return { key, value, version, ...(expiresAtMs === undefined ? {} : { expiresAtMs }) };

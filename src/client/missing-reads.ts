@@ -2,7 +2,8 @@
  * The declared keys that running transactions have read as missing.
  *
  * A commit can only check that such a key is missing again. If it was created and deleted meanwhile, the transaction's function may have
- * read it with `Client.command`. So such a command also asks whether the key exists, and a transaction whose key did runs again.
+ * read it through the client. So a transaction runs again if any read of the same client has found the key. The reply to a command does
+ * not show that, so the command also asks whether the key exists.
  */
 
 import type { ClientSession } from './failover.ts';
@@ -11,7 +12,7 @@ import type { Key } from './read-result.ts';
 
 export interface MissingRead {
   readonly key: Key;
-  /** Set once a command of the same client has found the key. */
+  /** Set once a read of the same client has found the key. */
   wasSeen: boolean;
 }
 
@@ -31,6 +32,13 @@ export function trackMissingReads(session: ClientSession, reads: readonly Missin
       if (readsByKey.get(name)?.size === 0) readsByKey.delete(name);
     }
   };
+}
+
+/** Records that a read has found a key. */
+export function markSeen(session: ClientSession, key: Key): void {
+  const readsByKey = readsBySession.get(session);
+  if (readsByKey === undefined || readsByKey.size === 0) return;
+  for (const read of readsByKey.get(encodeKey(key)) ?? []) read.wasSeen = true;
 }
 
 /** The tracked reads whose keys are among the arguments of a command. */

@@ -383,6 +383,30 @@ test('a transaction runs again if a command has read a declared key that came an
   }
 });
 
+test('a transaction runs again if any read of its client has found a declared key that came and went', async (t) => {
+  const { db, url } = await startClientHarness(t);
+  const other = connectThrough(url, fetch);
+  const [key, prefix] = ['{ada}cart', '{ada}'];
+  const reads = {
+    get: async () => (await db.get(key)) !== undefined,
+    getMany: async () => (await db.getMany([key, 'another']))[0]?.result !== undefined,
+    has: () => db.has(key),
+    siblings: async () => (await db.siblings(key)).siblings.length > 0,
+    list: async () => (await db.list({ prefix })).entries.length > 0,
+    keys: async () => (await Array.fromAsync(db.keys({ prefix }))).length > 0,
+  };
+  for (const [name, exists] of Object.entries(reads)) {
+    const seen: boolean[] = [];
+    await db.transact([key], async (tx) => {
+      if (seen.length === 0) await other.put(key, 'apples');
+      seen.push(await exists());
+      await other.delete(key);
+      if (seen.at(-1) === true) tx.set(key, 'apples and pears');
+    });
+    assert.deepEqual([seen, await db.get(key)], [[true, false], undefined], name);
+  }
+});
+
 test('a command on a declared, missing key may read more keys than a transaction can [slow]', async (t) => {
   const { db } = await startClientHarness(t);
   const keys = Array.from({ length: 10_000 }, (_, index) => `k${index}`);

@@ -243,4 +243,12 @@ export const clientMutations: readonly Mutation[] = [
     replace: 'false',
     tests: ['src/client/bulk-call.test.ts'],
   },
+  {
+    name: 'get-marks-missing-key-seen',
+    guarantee: 'a transaction does not write back a deleted key that it has read with `get`',
+    file: 'src/client/key-request.ts',
+    find: "if (method === 'GET' && response.status !== 404) markSeen(session, key);",
+    replace: '',
+    tests: ['src/client/run-transaction.test.ts'],
+  },
 ];
