@@ -1,9 +1,9 @@
 /** The two listings of `GET /keys`: all keys in no particular order, and the keys of one key group in order, with their values. */
 
-import { markSeen } from './missing-reads.ts';
 import type { ClientSession } from './failover.ts';
 import type { KeyDecoder } from './key-decoding.ts';
 import { compareKeys, encodeKey } from './key-path.ts';
+import { markSeen } from './missing-reads.ts';
 import type { EntriesOptions, ListOptions, RequestOptions } from './options.ts';
 import type { Found, Key } from './read-result.ts';
 import { namingKey } from './store-error.ts';

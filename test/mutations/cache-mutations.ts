@@ -43,8 +43,8 @@ export const cacheMutations: readonly Mutation[] = [
     name: 'steps-use-what-they-read',
     guarantee: 'a read in a transaction counts as a use of the cached key',
     file: 'src/replica/pubsub/key-notifications.ts',
-    find: "if (outcome.kind === 'done')\n      for (const { key, dot } of accesses.values()) accessListener?.onAccess(key, dot);",
-    replace: '',
+    find: 'accessListener.onAccess(key, dot);',
+    replace: ';',
     tests: ofUsedKeys,
   },
   {
@@ -118,5 +118,21 @@ export const cacheMutations: readonly Mutation[] = [
     find: 'return { prefix, cutMs: cutoffMs, isApart: true };',
     replace: 'return { prefix, cutMs: cutoffMs, isApart: false };',
     tests: ofTrimmer,
+  },
+  {
+    name: 'running-write-is-reported',
+    guarantee: 'a plain write is reported to the nodes that are interested when it ends',
+    file: 'src/replica/requests/coordinator/coordinator.ts',
+    find: 'this.#writeListener.onWrite(write);',
+    replace: ';',
+    tests: ['src/replica/pubsub/key-notifications.test.ts'],
+  },
+  {
+    name: 'running-update-is-reported',
+    guarantee: 'an atomic update is reported to the nodes that are interested when it ends',
+    file: 'src/replica/groups/grouped-keys.ts',
+    find: 'this.#writeListener.onUpdate(mutations ?? []);',
+    replace: ';',
+    tests: ['src/replica/pubsub/key-notifications.test.ts'],
   },
 ];

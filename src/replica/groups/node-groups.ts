@@ -67,6 +67,7 @@ export class NodeGroups extends GroupedKeys {
       partitioner,
       config,
       queueClock,
+      writeListener: node.messages.keyNotifications,
       yieldToEventLoop: () => yieldToEventLoop(clock),
     });
     this.#options = options;
@@ -115,9 +116,9 @@ export class NodeGroups extends GroupedKeys {
     });
   }
 
-  /** Also sends notifications about the changed keys to subscribed nodes (pubsub/key-notifications.ts). */
+  /** Also marks the keys that are read as recently used. */
   override updateKeys<Result>(request: MultiKeyUpdateRequest<Result>): Promise<UpdateOutcome<Result>> {
-    return this.#options.node.messages.keyNotifications.updateKeys(request, (wrappedRequest) =>
+    return this.#options.node.messages.keyNotifications.trackUpdateAccesses(request, (wrappedRequest) =>
       super.updateKeys(wrappedRequest),
     );
   }

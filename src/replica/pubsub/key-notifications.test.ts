@@ -49,6 +49,25 @@ test('a node is notified of each change at any node, for single keys and for key
     assert.deepEqual(heard, expected);
   }));
 
+test('a write that is already running when the first node starts to listen is reported, once', async () => {
+  for (const listener of [1, 2])
+    await withSimCluster({ groups: ['{}'] }, async (harness) => {
+      await harness.world.sleep(10 * second);
+      harness.slowDown(1, 100);
+      const [node, value] = [harness.node(1), encoder.encode('1')];
+      const decide = () => ({ mutation: { kind: 'put', value }, result: 1 }) as const;
+      const writes = Promise.all([
+        node.put({ key: encoder.encode('plain'), value }),
+        node.put({ key: encoder.encode('{a}grouped'), value }),
+        node.update({ key: encoder.encode('atomic'), decide }),
+      ]);
+      const heard = await listen(harness, listener);
+      await writes;
+      await harness.world.sleep(second);
+      assert.deepEqual(heard.toSorted(), ['atomic 0', 'plain 0', '{a}grouped 0']);
+    });
+});
+
 test('a node detects that it may have missed notifications: a peer was down, or it stalled itself [slow]', () =>
   withSimCluster({}, async (harness) => {
     const heard = await listen(harness, 1);

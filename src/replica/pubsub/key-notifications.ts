@@ -3,7 +3,7 @@
  * clients that wait for a key to expire.
  *
  * A node with listeners announces its interest to all nodes every second. The other nodes then notify it of each write that may have taken
- * effect. If no node is interested, nothing is sent.
+ * effect. If no node is interested, nothing is sent. A write is reported when it ends, so interest that begins while it runs counts too.
  *
  * Notifications may be lost when a connection breaks. So they have sequence numbers, and each node sends a heartbeat notification every
  * second even if no key has changed. If a number is skipped or the heartbeats stop, the receiver knows that it may have missed changes.
@@ -21,13 +21,7 @@ import type {
   CurrentValue,
   KeyMutation,
 } from '../requests/api/update-request.ts';
-import {
-  withReadCallback,
-  withWriteCallback,
-  type ClientRequests,
-  type ReadRequest,
-  type WriteRequest,
-} from '../requests/api/client-request.ts';
+import { withReadCallback, type ClientRequests, type ReadRequest, type WriteRequest } from '../requests/api/client-request.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { EvictionListener } from '../../storage/caches/store-caches.ts';
 import { InternalChannel, type MessageBus } from './internal-channel.ts';
@@ -47,6 +41,14 @@ export interface KeyAccessListener {
   isTracked(key: KeyBytes): boolean;
   /** Called when a client has read the key. `dot` identifies the version that it read. */
   onAccess(key: KeyBytes, dot: Dot): void;
+}
+
+/** Told of each write that may have taken effect, before its client is. */
+export interface WriteListener {
+  /** False while no node is interested. It is a field, so that a write then costs no call. */
+  readonly isActive: boolean;
+  onWrite(write: WriteRequest): void;
+  onUpdate(mutations: readonly KeyMutation[]): void;
 }
 
 /** A changed key (as a Latin-1 string) and its expiry time. The expiry is null if the key was deleted. */
@@ -75,7 +77,9 @@ const silenceTimeoutMs = 2_500;
 /** How long a node keeps sending notifications after the last announcement of interest, so that a late announcement causes no gap. */
 const interestTtlMs = 5_000;
 
-export class KeyNotifications {
+export class KeyNotifications implements WriteListener {
+  /** `hasInterest` as of the last heartbeat. New interest causes a heartbeat at once. */
+  isActive = false;
   accessListener: KeyAccessListener | undefined;
   goneKeys: EvictionListener | undefined;
   readonly #selfId: NodeId;
@@ -154,56 +158,22 @@ export class KeyNotifications {
     };
   }
 
-  /** Returns a copy of the write that notifies the interested nodes once it may have taken effect. */
-  withNotification(write: WriteRequest): WriteRequest {
-    return withWriteCallback(write, (outcome) => {
-      const { tombstone = false, expiresAtMs = 0 } = write;
-      if (outcome.kind !== 'refused') this.#notify([[keyToString(write), tombstone ? null : expiresAtMs]]);
-      write.onOutcome(outcome);
-    });
+  onWrite(write: WriteRequest): void {
+    const { tombstone = false, expiresAtMs = 0 } = write;
+    this.#notify([[keyToString(write), tombstone ? null : expiresAtMs]]);
   }
 
-  /** Runs an atomic update, and notifies interested nodes of it. */
-  updateKeys<Result>(
-    request: MultiKeyUpdateRequest<Result>,
-    run: (request: MultiKeyUpdateRequest<Result>) => Promise<UpdateOutcome<Result>>,
-  ): Promise<UpdateOutcome<Result>> {
-    return this.hasInterest || this.accessListener?.isActive === true
-      ? this.#updateAndNotify(request, run)
-      : run(request);
+  onUpdate(mutations: readonly KeyMutation[]): void {
+    this.#notify(mutations.flatMap(toChangeEntries));
   }
 
-  async #updateAndNotify<Result>(
+  /** Runs an atomic update, and reports the keys that it has only read to `accessListener`. */
+  trackUpdateAccesses<Result>(
     request: MultiKeyUpdateRequest<Result>,
     run: (request: MultiKeyUpdateRequest<Result>) => Promise<UpdateOutcome<Result>>,
   ): Promise<UpdateOutcome<Result>> {
     const { accessListener } = this;
-    let changes: readonly ChangeEntry[] = [];
-    // Accumulate the reads of all calls of `decide`. A later call may resume unfinished work, and does not read the earlier keys again.
-    const accesses = new Map<string, { readonly key: KeyBytes; readonly dot: Dot }>();
-    const recordAccess = (rawKey: Uint8Array, dot: Dot): void => {
-      const key = keyBytes(rawKey);
-      // Copy the key: its bytes may belong to a request buffer that is reused.
-      if (accessListener?.isTracked(key) === true)
-        accesses.set(keyToString(key), { key: keyBytes(copyKey(rawKey)), dot });
-    };
-    const outcome = await run({
-      ...request,
-      decide: (values, ...rest) => {
-        const decision = request.decide(
-          accessListener === undefined ? values : trackAccesses(values, recordAccess),
-          ...rest,
-        );
-        if (decision !== 'unfinished') changes = decision.mutations.flatMap(toChangeEntries);
-        return decision;
-      },
-    });
-    if (outcome.kind !== 'refused') this.#notify(changes);
-    // A key that was just written already counts as recently used.
-    for (const [name] of changes) accesses.delete(name);
-    if (outcome.kind === 'done')
-      for (const { key, dot } of accesses.values()) accessListener?.onAccess(key, dot);
-    return outcome;
+    return accessListener?.isActive === true ? updateAndTrack(request, run, accessListener) : run(request);
   }
 
   /** Wraps a snapshot of keys, so that each lookup that finds a value is reported to `accessListener`. */
@@ -272,7 +242,8 @@ export class KeyNotifications {
   async #sendHeartbeat(): Promise<void> {
     this.#cancelHeartbeat?.();
     this.#cancelHeartbeat = undefined;
-    if (!this.hasInterest) return;
+    this.isActive = this.hasInterest;
+    if (!this.isActive) return;
     this.#tombstoneFloorMs = this.#readFloorMs();
     this.#cancelHeartbeat = this.#clock.startTimer(heartbeatMs, () => {
       this.#checkSilentPeers();
@@ -330,7 +301,7 @@ export class KeyNotifications {
   }
 }
 
-/** Reports written keys to the interested nodes, and keys that are read to `KeyNotifications.accessListener`. */
+/** Reports the keys that are read to `KeyNotifications.accessListener`. */
 export class NotifyingRequests implements ClientRequests {
   readonly #notifications: KeyNotifications;
   readonly #nextLayer: ClientRequests;
@@ -348,10 +319,7 @@ export class NotifyingRequests implements ClientRequests {
   }
 
   put(writes: readonly WriteRequest[]): void {
-    const notifications = this.#notifications;
-    this.#nextLayer.put(
-      notifications.hasInterest ? writes.map((write) => notifications.withNotification(write)) : writes,
-    );
+    this.#nextLayer.put(writes);
   }
 
   flushAfter(work: () => void): void {
@@ -370,6 +338,33 @@ function trackAccesses<Values extends KeyValues>(
     return value;
   };
   return Object.assign(tracked, values);
+}
+
+async function updateAndTrack<Result>(
+  request: MultiKeyUpdateRequest<Result>,
+  run: (request: MultiKeyUpdateRequest<Result>) => Promise<UpdateOutcome<Result>>,
+  accessListener: KeyAccessListener,
+): Promise<UpdateOutcome<Result>> {
+  let changes: readonly ChangeEntry[] = [];
+  // Accumulate the reads of all calls of `decide`. A later call may resume unfinished work, and does not read the earlier keys again.
+  const accesses = new Map<string, { readonly key: KeyBytes; readonly dot: Dot }>();
+  const recordAccess = (rawKey: Uint8Array, dot: Dot): void => {
+    const key = keyBytes(rawKey);
+    // Copy the key: its bytes may belong to a request buffer that is reused.
+    if (accessListener.isTracked(key)) accesses.set(keyToString(key), { key: keyBytes(copyKey(rawKey)), dot });
+  };
+  const outcome = await run({
+    ...request,
+    decide: (values, ...rest) => {
+      const decision = request.decide(trackAccesses(values, recordAccess), ...rest);
+      if (decision !== 'unfinished') changes = decision.mutations.flatMap(toChangeEntries);
+      return decision;
+    },
+  });
+  // A key that was just written already counts as recently used.
+  for (const [name] of changes) accesses.delete(name);
+  if (outcome.kind === 'done') for (const { key, dot } of accesses.values()) accessListener.onAccess(key, dot);
+  return outcome;
 }
 
 function trackRead(read: ReadRequest, accessListener: KeyAccessListener): ReadRequest {

@@ -19,6 +19,7 @@ import { AdmissionGate, notSampled, type RefusalReason } from '../admission/admi
 import type { ClientRequest, ClientRequests, ReadRequest, WriteRequest } from '../api/client-request.ts';
 import type { LocalResponder } from './coordinate-scan.ts';
 import type { NodeContext } from '../../node-context.ts';
+import type { WriteListener } from '../../pubsub/key-notifications.ts';
 import { LargeWriteLimiter } from '../admission/large-write-limiter.ts';
 import { RequestDurations } from './request-durations.ts';
 import type { ReadOutcome, ScanOutcome, ScanRequest, WriteOutcome } from '../api/request-outcomes.ts';
@@ -98,6 +99,7 @@ export interface CoordinatorOptions {
    * joins a group.
    */
   readonly groupRequests: () => Pick<ClientRequests, 'get' | 'put'>;
+  readonly writeListener: WriteListener;
 }
 
 export class Coordinator implements ClientRequests {
@@ -111,6 +113,7 @@ export class Coordinator implements ClientRequests {
   readonly #refusals: ReturnType<typeof createAdmissionRefusals>;
   readonly #largeWriteLimiter: LargeWriteLimiter;
   readonly #groupRequests: CoordinatorOptions['groupRequests'];
+  readonly #writeListener: WriteListener;
   readonly #readQueue = new RequestQueue<ReadRequest>('read');
   readonly #writeQueue = new RequestQueue<WriteRequest>('write');
   /** The number of scan pages that are being read or are waiting, and the functions that start the waiting ones. */
@@ -119,9 +122,10 @@ export class Coordinator implements ClientRequests {
   #isStartScheduled = false;
   #isStopping = false;
 
-  constructor({ nodeContext, actor, groupKeys, groupRequests }: CoordinatorOptions) {
+  constructor({ nodeContext, actor, groupKeys, groupRequests, writeListener }: CoordinatorOptions) {
     this.#nodeContext = nodeContext;
     this.#groupRequests = groupRequests;
+    this.#writeListener = writeListener;
     this.gate = new AdmissionGate(nodeContext);
     this.stallDetector = new StallDetector(nodeContext);
     this.#timestampQueue = new TimestampQueue(nodeContext, this.stallDetector);
@@ -410,6 +414,8 @@ export class Coordinator implements ClientRequests {
     const finish = this.#createCompletionCallback(writeReflectsLoad, this.durations.forWrite, waitedMs);
     const onOutcome: OnRequestDone<WriteRequest, WriteOutcome> = (write, outcome) => {
       const isLarge = LargeWriteLimiter.isLarge(write);
+      if (this.#writeListener.isActive && outcome !== undefined && outcome.kind !== 'refused')
+        this.#writeListener.onWrite(write);
       finish(write, outcome);
       if (isLarge) this.#largeWriteLimiter.release(write);
       if (outcome === undefined) this.#groupRequests().put([write]);
