@@ -125,7 +125,8 @@ groups:
           summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left'
           help: docs/operations/troubleshooting.md#alerts
       - alert: MiniDynamoMemoryNearLimit
-        expr: process_resident_memory_bytes / mini_dynamo_memory_limit_bytes > 0.85
+        # Only cgroup v2 charges socket buffers to the limit.
+        expr: (process_resident_memory_bytes + mini_dynamo_socket_buffer_bytes or process_resident_memory_bytes) / mini_dynamo_memory_limit_bytes > 0.85
         for: 5m
         labels: { severity: warning }
         annotations:

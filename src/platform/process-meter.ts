@@ -13,6 +13,7 @@ import type { ProcessStats } from '../frontends/http/monitoring/metric-table.ts'
 import { readProcessMemory } from '../frontends/memory/process-memory.ts';
 import type { CancelTimer, Clock } from '../ports/clock.ts';
 import { readDiskSpace } from './disk/disk-space.ts';
+import { readSocketBufferBytes } from './socket-buffers.ts';
 
 /**
  * Sampling interval of the event loop monitor. The delays that it reports include this interval. A shorter interval would wake an idle node
@@ -81,6 +82,7 @@ export class ProcessMeter {
       recentCpu: (now.cpuMs - oldest.cpuMs) / Math.max(1, now.atMs - oldest.atMs),
       residentBytes: rss,
       memoryLimitBytes: totalBytes === Infinity ? undefined : Math.floor(totalBytes),
+      socketBufferBytes: totalBytes === Infinity ? undefined : readSocketBufferBytes(),
       heapBytes: heapUsed,
       externalBytes: external,
       eventLoopDelays: this.#eventLoopDelays,

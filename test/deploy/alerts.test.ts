@@ -53,7 +53,7 @@ const healthy = {
 interface Fault {
   readonly alert: string;
   /** What n1 tells instead; undefined if nothing answers. */
-  readonly told: (Partial<typeof healthy> & Record<`finding{${string}}`, string>) | undefined;
+  readonly told: (Partial<typeof healthy> & Partial<Record<`finding{${string}}` | 'socket_buffer_bytes', string>>) | undefined;
   /** The labels of the alert besides its severity; `n1` as the instance unless told. */
   readonly labels?: Readonly<Record<string, string>>;
   readonly summary: string;
@@ -142,6 +142,11 @@ const faults: readonly Fault[] = [
     told: { process_resident_memory_bytes: always(90) },
     summary: 'n1 uses 90% of its memory limit',
   },
+  {
+    alert: 'MemoryNearLimit',
+    told: { socket_buffer_bytes: always(15) },
+    summary: 'n1 uses 95% of its memory limit',
+  },
   { alert: 'DiskNearlyFull', told: { disk_free_bytes: always(9) }, summary: 'n1 has 9B of disk left' },
   {
     alert: 'BackupOld',
@@ -165,7 +170,7 @@ const rules = alertRules();
 
 test('every alert has a fault here, and every metric is one that nodes serve', () => {
   const alerts = rules.map(({ alert }) => alert);
-  assert.deepEqual(faults.map(({ alert }) => `MiniDynamo${alert}`).toSorted(), alerts.toSorted());
+  assert.deepEqual([...new Set(faults.map(({ alert }) => `MiniDynamo${alert}`))].toSorted(), alerts.toSorted());
   const served = metrics.map(({ name }) => name.replace('mini_dynamo_', ''));
   const told = Object.keys(healthy).map((series) => series.replace(/(?:_bucket|_count)?(?:\{.*)?$/, ''));
   assert.deepEqual(

@@ -4,13 +4,20 @@ import type { TrafficPage } from '../../frontends/http/console/traffic-schemas.t
 
 /** The same as in the alert `MiniDynamoMemoryNearLimit`. */
 const usedShareMax = 0.85;
+/** Socket buffers are named from this share of the limit. */
+const notableSocketShare = 0.1;
 
 /** One line for each such member. A member without a limit, or of a release that reports none, has no line. */
 export function memoryWarnings(members: TrafficPage['nodes']): readonly string[] {
   return members.flatMap(({ id, resources }) => {
-    const { memory_bytes: usedBytes = 0, memory_limit_bytes: limitBytes = Infinity } = resources ?? {};
+    const limitBytes = resources?.memory_limit_bytes ?? Infinity;
+    const socketBytes = resources?.socket_buffer_bytes ?? 0;
+    const usedBytes = (resources?.memory_bytes ?? 0) + socketBytes;
     if (usedBytes <= usedShareMax * limitBytes) return [];
     const usage = `${Math.round((100 * usedBytes) / limitBytes)} % of its memory limit of ${Math.round(limitBytes / 2 ** 20)} MiB`;
-    return `${id}: uses ${usage}, and may be killed. Raise the limit of its container or service`;
+    const warning = `${id}: uses ${usage}, and may be killed. Raise the limit of its container or service`;
+    return socketBytes < notableSocketShare * limitBytes
+      ? warning
+      : `${warning}. Socket buffers take ${Math.round(socketBytes / 2 ** 20)} MiB: look for clients that do not read their replies`;
   });
 }

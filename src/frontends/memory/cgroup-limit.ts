@@ -24,7 +24,8 @@ export function findAncestorLimitBytes(read: (path: string) => string): number {
   return Math.min(...paths.map((path) => Number(read(path)) || Infinity));
 }
 
-function readIfPresent(path: string): string {
+/** The text of a file, or an empty string if it cannot be read. */
+export function readIfPresent(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {

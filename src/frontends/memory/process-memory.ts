@@ -15,9 +15,12 @@ export interface ProcessMemory {
 }
 
 export function readProcessMemory(): ProcessMemory {
-  const cgroupBytes = readCgroupLimitBytes();
-  const workerCount = Math.max(1, Number(process.env[workerCountVariable]) || 1);
-  return { heapBytes: heapLimitBytes(), totalBytes: cgroupBytes / workerCount };
+  return { heapBytes: heapLimitBytes(), totalBytes: readCgroupLimitBytes() / readWorkerCount() };
+}
+
+/** The number of workers that share this process's cgroup. */
+export function readWorkerCount(): number {
+  return Math.max(1, Number(process.env[workerCountVariable]) || 1);
 }
 
 /**

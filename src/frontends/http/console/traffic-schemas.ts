@@ -44,6 +44,7 @@ const resourcesSchema = z.object({
     .number()
     .exactOptional()
     .describe("the cgroup's memory limit, divided by the number of workers"),
+  socket_buffer_bytes: z.number().exactOptional().describe('the socket buffers that count toward that limit'),
   data_bytes: z.number(),
   disk_free_bytes: z.number().nullable(),
   disk_size_bytes: z.number().nullable(),

@@ -23,6 +23,8 @@ export interface ProcessStats {
   readonly residentBytes: number;
   /** This process's share of the cgroup's memory limit, if there is one. */
   readonly memoryLimitBytes?: number | undefined;
+  /** This process's share of the socket buffers that count toward that limit. */
+  readonly socketBufferBytes?: number | undefined;
   readonly heapBytes: number;
   readonly externalBytes: number;
   /** The longest delay of the event loop in each second. */
@@ -445,6 +447,12 @@ const machineMetrics: readonly Metric[] = [
     type: 'gauge',
     help: "The cgroup's memory limit, divided by the number of workers. Absent without a limit.",
     read: ({ process }) => process?.memoryLimitBytes,
+  },
+  {
+    name: 'mini_dynamo_socket_buffer_bytes',
+    type: 'gauge',
+    help: "The cgroup's socket buffers, divided by the number of workers. Absent unless they count toward a memory limit.",
+    read: ({ process }) => process?.socketBufferBytes,
   },
   {
     name: 'nodejs_heap_size_used_bytes',

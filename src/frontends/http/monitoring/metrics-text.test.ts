@@ -20,6 +20,7 @@ const processStats: ProcessStats = {
   recentCpu: 0.5,
   residentBytes: 300,
   memoryLimitBytes: 512,
+  socketBufferBytes: 50,
   heapBytes: 200,
   externalBytes: 100,
   connections: 9,
