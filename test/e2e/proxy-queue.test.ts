@@ -32,11 +32,15 @@ async function startStalledNode(context: TestContext) {
   const releaser = new EventEmitter();
   const released = once(releaser, 'release');
   const sockets: Socket[] = [];
+  /** The connections that have asked the node to stop reading them. */
+  const frozen: Socket[] = [];
   const server = createServer({ pauseOnConnect: true, allowHalfOpen: true }, (socket) => {
     sockets.push(socket.on('error', () => {}));
     void released.then(() => {
       const secure = new TLSSocket(socket, { isServer: true, secureContext }).on('error', () => {});
-      return secure.once('data', () => secure.end('+PONG\r\n'));
+      return secure.once('data', (data: Buffer) =>
+        data.toString() === 'FREEZE\r\n' ? frozen.push(secure.pause()) : secure.end('+PONG\r\n'),
+      );
     });
   });
   await once(server.listen(0, host), 'listening');
@@ -44,7 +48,12 @@ async function startStalledNode(context: TestContext) {
     for (const socket of sockets) socket.destroy();
     server.close();
   });
-  return { port: (server.address() as AddressInfo).port, sockets, release: () => releaser.emit('release') };
+  return {
+    port: (server.address() as AddressInfo).port,
+    sockets,
+    frozen,
+    release: () => releaser.emit('release'),
+  };
 }
 
 async function startProxy(context: TestContext, edit = (config: string): string => config) {
@@ -62,10 +71,10 @@ async function startProxy(context: TestContext, edit = (config: string): string 
 
   const clients: Socket[] = [];
   context.after(() => clients.map((client) => client.destroy()));
-  const open = (): Socket => {
+  const open = (command = 'PING'): Socket => {
     const client = connect({ host, port }).on('error', () => {});
     clients.push(client);
-    client.write('PING\r\n');
+    client.write(`${command}\r\n`);
     return client;
   };
   const readCount = async (backend: string, name: string, column: string): Promise<number> => {
@@ -80,7 +89,7 @@ async function startProxy(context: TestContext, edit = (config: string): string 
       await until(async () => (await readCount('mini-dynamo-clients', 'FRONTEND', 'stot')) >= clients.length);
       return (await readQueue(name, column)) > 0;
     });
-  return { node, clients, open, rush, readQueue };
+  return { node, clients, open, rush, readCount, readQueue };
 }
 
 describe('the queue of the proxy', { skip: withoutLinux || withoutProgram('haproxy') }, () => {
@@ -103,6 +112,19 @@ describe('the queue of the proxy', { skip: withoutLinux || withoutProgram('hapro
     await rush('queue:gate', 'qcur');
     for (const client of clients) client.destroy();
     await until(async () => (await readQueue('queue:gate', 'qcur')) === 0);
+  });
+
+  test('a connection to a frozen node is closed once its client has left, and not before', async (context) => {
+    const { node, open, readCount } = await startProxy(context, (config) =>
+      config.replace('timeout server-fin 5s', 'timeout server-fin 100ms'),
+    );
+    node.release();
+    const [leaving, staying] = [open('FREEZE'), open('FREEZE')];
+    await until(() => node.frozen.length === 2);
+    leaving.destroy();
+    await until(async () => (await readCount('mini-dynamo-clients', 'FRONTEND', 'scur')) === 1);
+    for (const socket of node.frozen) socket.end('+OK\r\n');
+    assert.equal(await text(staying), '+OK\r\n');
   });
 
   test('outside a rush, a client that half-closes during the handshake gets its reply', async (context) => {

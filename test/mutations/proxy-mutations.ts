@@ -91,4 +91,13 @@ export const proxyMutations: readonly Mutation[] = [
     replace: '  option redispatch 1\n  option abortonclose\n',
     tests: ['test/e2e/proxy-queue.test.ts'],
   },
+  {
+    name: 'proxy-closes-abandoned',
+    guarantee:
+      'connections that clients have abandoned at a frozen node do not use up the limit of the proxy',
+    file: 'src/cli/init/proxy-config.ts',
+    find: '  timeout server-fin 5s\n',
+    replace: '',
+    tests: ['test/e2e/proxy-queue.test.ts'],
+  },
 ];

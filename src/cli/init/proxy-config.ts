@@ -59,6 +59,8 @@ defaults
   # Subscribers and blocked clients are silent for a long time. This is about the most that HAProxy allows.
   timeout client 24d
   timeout server 24d
+  # Marking a node down does not close the connections whose client has left. They would count toward the limit until a frozen node wakes.
+  timeout server-fin 5s
   # A client's own keepalive ends here. This keeps a firewall from forgetting a silent connection, or closes it within 40 s.
   option srvtcpka
   srvtcpka-idle 15s
