@@ -47,7 +47,8 @@ export async function sendKeyRequest(session: ClientSession, request: KeyRequest
     skipsQueue,
     queueTicket,
   };
-  const response = await (joinBatch(session, plain) ?? session.send(isConditionalWrite(plain) ? toPost(plain) : plain));
+  const response = await (joinBatch(session, plain) ??
+    session.send(isConditionalWrite(plain) ? toPost(plain) : plain));
   if (method === 'GET' && response.status !== 404) markSeen(session, key);
   return response;
 }

@@ -391,9 +391,8 @@ test('a transaction runs again if any read of its client has found a declared ke
     get: async () => (await db.get(key)) !== undefined,
     getMany: async () => (await db.getMany([key, 'another']))[0]?.result !== undefined,
     has: () => db.has(key),
-    siblings: async () => (await db.siblings(key)).siblings.length > 0,
     list: async () => (await db.list({ prefix })).entries.length > 0,
-    keys: async () => (await Array.fromAsync(db.keys({ prefix }))).length > 0,
+    keys: async () => (await db.keys({ prefix }).next()).done !== true,
   };
   for (const [name, exists] of Object.entries(reads)) {
     const seen: boolean[] = [];

@@ -10,7 +10,8 @@ const files = new Map([
 ]);
 
 function readBytes(membership: string, workerCount = 1): number | undefined {
-  const read = (path: string): string => (path === '/proc/self/cgroup' ? membership : (files.get(path) ?? ''));
+  const read = (path: string): string =>
+    path === '/proc/self/cgroup' ? membership : (files.get(path) ?? '');
   return readSocketBufferBytes(read, workerCount);
 }
 

@@ -4,7 +4,10 @@ import { readIfPresent } from '../frontends/memory/cgroup-limit.ts';
 import { readWorkerCount } from '../frontends/memory/process-memory.ts';
 
 /** This process's share of its cgroup's socket buffers, in bytes; undefined unless cgroup v2 accounts for its memory. */
-export function readSocketBufferBytes(read = readIfPresent, workerCount = readWorkerCount()): number | undefined {
+export function readSocketBufferBytes(
+  read = readIfPresent,
+  workerCount = readWorkerCount(),
+): number | undefined {
   const membership = read('/proc/self/cgroup');
   const path = /^0::(.*)$/m.exec(membership)?.[1];
   if (path === undefined || /^\d+:memory:/m.test(membership)) return undefined;

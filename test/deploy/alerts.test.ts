@@ -53,7 +53,9 @@ const healthy = {
 interface Fault {
   readonly alert: string;
   /** What n1 tells instead; undefined if nothing answers. */
-  readonly told: (Partial<typeof healthy> & Partial<Record<`finding{${string}}` | 'socket_buffer_bytes', string>>) | undefined;
+  readonly told:
+    | (Partial<typeof healthy> & Partial<Record<`finding{${string}}` | 'socket_buffer_bytes', string>>)
+    | undefined;
   /** The labels of the alert besides its severity; `n1` as the instance unless told. */
   readonly labels?: Readonly<Record<string, string>>;
   readonly summary: string;
@@ -170,7 +172,10 @@ const rules = alertRules();
 
 test('every alert has a fault here, and every metric is one that nodes serve', () => {
   const alerts = rules.map(({ alert }) => alert);
-  assert.deepEqual([...new Set(faults.map(({ alert }) => `MiniDynamo${alert}`))].toSorted(), alerts.toSorted());
+  assert.deepEqual(
+    [...new Set(faults.map(({ alert }) => `MiniDynamo${alert}`))].toSorted(),
+    alerts.toSorted(),
+  );
   const served = metrics.map(({ name }) => name.replace('mini_dynamo_', ''));
   const told = Object.keys(healthy).map((series) => series.replace(/(?:_bucket|_count)?(?:\{.*)?$/, ''));
   assert.deepEqual(

@@ -74,7 +74,8 @@ test('a default request is lowered to the limit, in every notation of a quantity
     const [requests] = renderRequests(['--set-json', `resources.limits.memory=${JSON.stringify(memory)}`]);
     assert.deepEqual(requests, { cpu: '500m', memory: lower.includes(memory) ? memory : '1Gi' });
   }
-  const limits = 'resources.limits.cpu=0.25,backup.resources.limits.cpu=50m,backup.resources.limits.memory=200000000';
+  const limits =
+    'resources.limits.cpu=0.25,backup.resources.limits.cpu=50m,backup.resources.limits.memory=200000000';
   assert.deepEqual(renderRequests(['--set', limits]), [
     { cpu: '0.25', memory: '1Gi' },
     { cpu: '50m', memory: 200_000_000 },

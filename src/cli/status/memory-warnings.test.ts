@@ -31,7 +31,9 @@ test('status warns only of members that report a memory limit, and use over 85 %
 test('socket buffers count toward the limit, and are named if they are large', () => {
   const resources = { ...idle, memory_limit_bytes: 512 * 2 ** 20, memory_bytes: 100 * 2 ** 20 };
   const warn = (mebibytes: number): readonly string[] =>
-    memoryWarnings([{ id: 'n1', up: true, resources: { ...resources, socket_buffer_bytes: mebibytes * 2 ** 20 } }]);
+    memoryWarnings([
+      { id: 'n1', up: true, resources: { ...resources, socket_buffer_bytes: mebibytes * 2 ** 20 } },
+    ]);
   assert.deepEqual(warn(335), []);
   assert.match(warn(360).join(), /^n1: uses 90 % .* Socket buffers take 360 MiB/);
 });

@@ -14,7 +14,11 @@ interface RouteDurability {
 /** Throws `BAD_REQUEST` if the raw query asks for more copies or regions than the route waits for. */
 export function refuseIgnoredDurability(
   query: string,
-  { node, isAtomic = false, advice = 'for more, write each key with PUT or DELETE /kv/<key>' }: RouteDurability,
+  {
+    node,
+    isAtomic = false,
+    advice = 'for more, write each key with PUT or DELETE /kv/<key>',
+  }: RouteDurability,
 ): void {
   for (const [name, value] of new URLSearchParams(query)) {
     const isW = name.toLowerCase() === 'w';

@@ -21,7 +21,12 @@ import type {
   CurrentValue,
   KeyMutation,
 } from '../requests/api/update-request.ts';
-import { withReadCallback, type ClientRequests, type ReadRequest, type WriteRequest } from '../requests/api/client-request.ts';
+import {
+  withReadCallback,
+  type ClientRequests,
+  type ReadRequest,
+  type WriteRequest,
+} from '../requests/api/client-request.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { EvictionListener } from '../../storage/caches/store-caches.ts';
 import { InternalChannel, type MessageBus } from './internal-channel.ts';
@@ -351,7 +356,8 @@ async function updateAndTrack<Result>(
   const recordAccess = (rawKey: Uint8Array, dot: Dot): void => {
     const key = keyBytes(rawKey);
     // Copy the key: its bytes may belong to a request buffer that is reused.
-    if (accessListener.isTracked(key)) accesses.set(keyToString(key), { key: keyBytes(copyKey(rawKey)), dot });
+    if (accessListener.isTracked(key))
+      accesses.set(keyToString(key), { key: keyBytes(copyKey(rawKey)), dot });
   };
   const outcome = await run({
     ...request,
@@ -363,7 +369,8 @@ async function updateAndTrack<Result>(
   });
   // A key that was just written already counts as recently used.
   for (const [name] of changes) accesses.delete(name);
-  if (outcome.kind === 'done') for (const { key, dot } of accesses.values()) accessListener.onAccess(key, dot);
+  if (outcome.kind === 'done')
+    for (const { key, dot } of accesses.values()) accessListener.onAccess(key, dot);
   return outcome;
 }
 

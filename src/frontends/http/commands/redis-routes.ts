@@ -57,7 +57,11 @@ const argumentCodec: ArgumentCodec = {
 
 const bodyBytesMax = clientLimits.redisRequestBytesMax;
 
-export function redisRoutes(redis: RedisGateway, node: Pick<NodeApi, 'ring'>, streams: PubSubStreams): readonly Route[] {
+export function redisRoutes(
+  redis: RedisGateway,
+  node: Pick<NodeApi, 'ring'>,
+  streams: PubSubStreams,
+): readonly Route[] {
   const runCalls = async (
     { query, exchange }: Pick<PathRequest, 'query' | 'exchange'>,
     calls: readonly Args[],
@@ -102,14 +106,19 @@ export function redisRoutes(redis: RedisGateway, node: Pick<NodeApi, 'ring'>, st
       );
       return await buildResponse(200, arrayJson(results.resultsFor(parsed)));
     }),
-    routeWithCommands('POST /redis/multi-exec', commandsSchema, bodyBytesMax, async ({ body, ...request }) => {
-      const calls = requireAllValid(await parseCommands(requireCommandList(body), argumentCodec));
-      const results = await runCalls(request, calls, { isTransaction: true });
-      // A refused transaction returns a single error instead of one reply per command.
-      if (results.isError) return await buildSingleResponse(results);
-      results.enterArray();
-      return await buildResponse(200, arrayJson(results.resultsFor(calls)));
-    }),
+    routeWithCommands(
+      'POST /redis/multi-exec',
+      commandsSchema,
+      bodyBytesMax,
+      async ({ body, ...request }) => {
+        const calls = requireAllValid(await parseCommands(requireCommandList(body), argumentCodec));
+        const results = await runCalls(request, calls, { isTransaction: true });
+        // A refused transaction returns a single error instead of one reply per command.
+        if (results.isError) return await buildSingleResponse(results);
+        results.enterArray();
+        return await buildResponse(200, arrayJson(results.resultsFor(calls)));
+      },
+    ),
     route('GET /redis/*', 'user', runPathCommand),
     routeWithBytes('POST /redis/*', 'user', bodyBytesMax, runPathCommand),
     routeWithBytes('PUT /redis/*', 'user', bodyBytesMax, runPathCommand),

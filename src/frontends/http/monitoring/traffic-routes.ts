@@ -241,7 +241,9 @@ export async function buildReport(
             cpu: roundToPrecision(process.recentCpu),
             memory_bytes: process.residentBytes,
             ...(process.memoryLimitBytes !== undefined && { memory_limit_bytes: process.memoryLimitBytes }),
-            ...(process.socketBufferBytes !== undefined && { socket_buffer_bytes: process.socketBufferBytes }),
+            ...(process.socketBufferBytes !== undefined && {
+              socket_buffer_bytes: process.socketBufferBytes,
+            }),
             data_bytes: logBytes + snapshotBytes,
             disk_free_bytes: process.disk?.freeBytes ?? null,
             disk_size_bytes: process.disk?.sizeBytes ?? null,

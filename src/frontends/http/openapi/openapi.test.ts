@@ -9,6 +9,7 @@ test('every route is in the document, with its summary, body and response', asyn
   const { request, frontend } = await startHarness(t, {
     redis: {
       commands: [],
+      isWrite: () => false,
       isMonitored: () => false,
       showInMonitor: () => assert.fail(),
       prepareOperations: () => assert.fail(),
