@@ -10,7 +10,7 @@ export interface Burst {
   readonly connections: number;
   /** The requests of a connection, in equal shares. Each pipeline ends with one that makes the node close the connection. */
   readonly pipelines: readonly ((key: string) => readonly (string | Buffer)[])[];
-  /** Whether one replica is stopped meanwhile, so that the writes for it pile up. */
+  /** Whether one replica is stopped meanwhile, so that the requests for it pile up. */
   readonly freezesReplica?: true;
   /** Whether each client resets its connection once it has sent its requests. */
   readonly resets?: true;
@@ -67,6 +67,7 @@ export const bursts: readonly Burst[] = [
     pipelines: [write('SET', 2e6)],
     freezesReplica: true,
   },
+  { name: 'GET with a frozen replica', connections: 400, pipelines: [get], freezesReplica: true },
 ];
 
 /** Sends pipeline after pipeline, each on a new connection, until `signal` aborts. Resolves to how many began with a successful reply. */

@@ -251,4 +251,12 @@ export const overloadMutations: readonly Mutation[] = [
     replace: 'false',
     tests: ['src/frontends/redis/connection/connection-memory.test.ts'],
   },
+  {
+    name: 'answered-read-forgets-large-value',
+    guarantee: 'an RPC to a slow replica does not keep the large values of answered reads in memory',
+    file: 'src/replica/requests/coordinator/read-fan-out.ts',
+    find: '    this.#options = abandonedOptions;\n',
+    replace: '',
+    tests: ['src/replica/requests/coordinator/large-reads.test.ts'],
+  },
 ];

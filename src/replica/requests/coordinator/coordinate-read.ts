@@ -8,6 +8,7 @@
  *
  * For a record that is large or does not fit in the reply, the node returns only its size, and the key is read again in a batch that fits.
  * The client's request first reserves the memory for a large record. A node of an earlier release may reply "unknown" instead.
+ * A batch with a large record ignores the replies that arrive after it is done, so those cause no read repair.
  *
  * Invariant: for every pending read, all replies so far are equal.
  */
@@ -46,6 +47,7 @@ export interface ReadBatch {
   readonly largeFetchLimiter: LargeFetchLimiter;
   /** Set if an earlier batch has learned the sizes of these records. */
   readonly isRefetch?: true;
+  readonly hasLargeRecord?: boolean;
   /** Set if the sizes came from one node, which may be stale. `exceed` starts a read again that has turned out to be larger. */
   readonly estimate?:
     | { readonly bytes: number; readonly exceed: (read: ReadRequest, bytes: number) => Promise<ReadOutcome> }
@@ -100,11 +102,13 @@ class CoordinatedReads {
   #detachedIndexes: Set<number> | undefined;
   /** True once every read has been answered, except the reads that are being reconciled. */
   #isAnswered = false;
+  #hasLargeRecord: boolean;
 
   constructor(nodeContext: NodeContext, readRepair: ReadRepair, batch: ReadBatch) {
     this.#nodeContext = nodeContext;
     this.#readRepair = readRepair;
     this.#batch = batch;
+    this.#hasLargeRecord = batch.hasLargeRecord === true;
     this.#deadlineMs = nodeContext.clock.monotonicNow() + batch.timeoutMs;
     this.#fanOut = new ReadFanOut(nodeContext, {
       keys: batch.reads,
@@ -183,6 +187,8 @@ class CoordinatedReads {
     isEstimate?: 'estimate',
   ): void {
     const { largeFetchLimiter, r } = this.#batch;
+    this.#hasLargeRecord ||= bytes > largeRecordBytes;
+    if (this.#hasLargeRecord && this.#isDone) this.#fanOut.abandon();
     // A client's own timeout includes the wait.
     const hasOwnTimeout = reads.some(({ options }) => options?.timeoutMs !== undefined);
     const deadlineMs = this.#deadlineMs + (hasOwnTimeout ? 0 : limits.queueWaitMsMax);
@@ -206,6 +212,7 @@ class CoordinatedReads {
         ...this.#batch,
         reads,
         isRefetch: true,
+        hasLargeRecord: bytes > largeRecordBytes,
         estimate,
         releaseFetch,
         timeoutMs,
@@ -276,7 +283,8 @@ class CoordinatedReads {
       }
     }
     this.#isAnswered = true;
-    this.#fanOut.stop();
+    if (this.#hasLargeRecord) this.#fanOut.abandon();
+    else this.#fanOut.stop();
     const answeredCount = reads.length - (this.#detachedIndexes?.size ?? 0);
     if (answeredCount > 0) observer.count('gets.answered', answeredCount);
     let index = -1;
@@ -331,7 +339,9 @@ class CoordinatedReads {
 
   #detach(index: number): void {
     (this.#detachedIndexes ??= new Set()).add(index);
-    if (this.#isDone) this.#fanOut.stop();
+    if (!this.#isDone) return;
+    if (this.#hasLargeRecord) this.#fanOut.abandon();
+    else this.#fanOut.stop();
   }
 
   #reconcile(index: number): void {

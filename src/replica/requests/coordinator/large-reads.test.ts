@@ -2,6 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import {
   apiOf,
   bytes,
@@ -172,6 +174,31 @@ async function writeWithoutN1(harness: SimHarness, key: Uint8Array, size: number
   assert.ok(await cluster.startAll(10 * second));
   await world.sleep(3 * second);
 }
+
+for (const replicas of ['agree', 'differ'])
+  test(`a slow replica keeps no large value in memory once its read is answered, if the others ${replicas}`, () =>
+    withSimCluster({ valueBytesMax: 1 << 20 }, async (harness) => {
+      const [api, key, value] = [harness.node(1), bytes('large'), new Uint8Array(70_000)];
+      await api.put({ key, value, w: 3 });
+      harness.slowDown(3, 1_800);
+      const read = async (): Promise<WeakRef<object>> => {
+        const outcome = await api.get({ key, memory: { admit: () => undefined } });
+        assert.ok(outcome.kind === 'found' && outcome.record !== undefined);
+        return new WeakRef(outcome.record);
+      };
+      const records: WeakRef<object>[] = [];
+      // Some reads query all replicas, and some probe the slow one.
+      for (let count = 1; count <= 100; count++) {
+        const version = { wallMs: api.timestampNow(), counter: count, writerId: 'n1', deleted: false };
+        if (replicas === 'differ') await api.local.put({ key, value, ...version });
+        records.push(await read());
+      }
+      await api.get({ key: bytes('small') });
+      await harness.world.sleep(second / 100);
+      setFlagsFromString('--expose-gc');
+      (runInNewContext('gc') as () => void)();
+      assert.equal(records.filter((record) => record.deref() !== undefined).length, 0);
+    }));
 
 test('a coordinator that lacks a large value fetches it only if its client admits the size', () =>
   withSimCluster(withoutRepair, async (harness) => {

@@ -51,9 +51,18 @@ export interface FanOutOptions {
   readonly onDeadline: () => void;
 }
 
+const abandonedOptions: FanOutOptions = {
+  keys: [],
+  nodes: [],
+  deadlineMs: 0,
+  nextKind: () => 'fingerprints',
+  onReply: () => undefined,
+  onDeadline: () => undefined,
+};
+
 export class ReadFanOut {
   readonly #nodeContext: NodeContext;
-  readonly #options: FanOutOptions;
+  #options: FanOutOptions;
   /** Nodes that have not been queried yet, in order of preference. */
   #unqueriedNodes: readonly NodeId[];
   #pendingQueries: QueriedNode[] = [];
@@ -118,6 +127,16 @@ export class ReadFanOut {
   /** Stops checking for overdue replies. Call it once the reads have finished. */
   stop(): void {
     this.#cancelTimer();
+  }
+
+  /**
+   * Like `stop`, but also ignores late replies, and forgets the reads. Otherwise an RPC to a slow node keeps their values in memory until
+   * its timeout, although their clients' reservations have ended.
+   */
+  abandon(): void {
+    this.#cancelTimer();
+    this.#options = abandonedOptions;
+    this.#unqueriedNodes = [];
   }
 
   #register(nodes: readonly NodeId[], isAwaited: boolean): void {

@@ -21,6 +21,7 @@ import { readsAsDeleted, verifyRecord, type StoredRecord } from '../../../core/r
 import type { ReplicaRecords } from '../../../protocol/messages.ts';
 import { sleep, type CancelTimer } from '../../../ports/clock.ts';
 import { sendRecords, type NodeContext } from '../../node-context.ts';
+import { largeRecordBytes } from '../../replica-reads.ts';
 import type { ReadOutcome } from '../api/request-outcomes.ts';
 import { createClockAheadRefusal } from '../api/write-validation.ts';
 import { ReadFanOut } from './read-fan-out.ts';
@@ -137,7 +138,8 @@ class ReconciledRead {
     this.#fanOut.start(replicaSet.isMoving ? Number.POSITIVE_INFINITY : r, 'records');
     const outcome = await this.#followTally();
     this.#isFinished = true;
-    this.#fanOut.stop();
+    if (Math.max(this.omittedBytes, this.#newest?.length ?? 0) > largeRecordBytes) this.#fanOut.abandon();
+    else this.#fanOut.stop();
     for (const cancel of this.#resendTimers) cancel();
     // A write-back that waits for a disk keeps this object alive.
     this.#recordsByNode.clear();
