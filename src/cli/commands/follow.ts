@@ -122,7 +122,7 @@ async function followServer(
   });
   const [firstLost] = lostKeys;
   const isStreamCopied = isSynced && firstLost === undefined && unresponsiveMs === 0;
-  const isCaughtUp = isStreamCopied && refusedKeys.size === 0;
+  const isCaughtUp = isStreamCopied && refusedKeys.size === 0 && (extraCount === 0 || options.skip === true);
   printText(
     options,
     `${copiedCount} keys copied. ${isCaughtUp ? 'The cluster has caught up with the server.' : ''}`.trimEnd(),

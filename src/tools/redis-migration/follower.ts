@@ -145,6 +145,8 @@ class Follower {
   #caughtUpAtMs = 0;
   /** The server's key count at `#caughtUpAtMs`. */
   #serverKeyCount = 0;
+  /** The replication offset that the server has last reported. */
+  #serverOffset = 0;
   #lastErrorMessage = '';
 
   constructor(options: FollowOptions, clients: Clients) {
@@ -171,8 +173,11 @@ class Follower {
     backgroundTasks.catch(() => undefined);
     try {
       await Promise.race([backgroundTasks, this.#waitForInterrupt()]);
+      await Promise.race([backgroundTasks, this.#readLastChanges()]);
+      // If the server returns during the drain, the changes that arrive then are not waited for.
+      const unresponsiveBeforeDrainMs = this.#unresponsiveMs;
       const isSynced = (await Promise.race([backgroundTasks, this.#drain()])) === true;
-      const unresponsiveMs = this.#unresponsiveMs;
+      const unresponsiveMs = Math.max(unresponsiveBeforeDrainMs, this.#unresponsiveMs);
       const lost =
         isSynced && unresponsiveMs === 0 ? await Promise.race([backgroundTasks, this.#findLostKeys()]) : [];
       this.#abortController.abort();
@@ -201,14 +206,19 @@ class Follower {
     }
   }
 
+  /** Reads the changes that the server has made so far, unless it is unresponsive. */
+  async #readLastChanges(): Promise<void> {
+    if (this.#isInitialSyncDone && this.#unresponsiveMs === 0)
+      await Promise.race([this.#pollServer(), sleep(unresponsiveAfterMs, undefined, { ref: false })]);
+  }
+
   /**
    * Waits until the changes received so far have been copied. Returns false if the initial sync is incomplete or the connection is lost.
    */
   async #drain(): Promise<boolean> {
     if (!this.#isInitialSyncDone) return false;
-    if (this.#unresponsiveMs === 0)
-      await Promise.race([this.#pollServer(), sleep(unresponsiveAfterMs, undefined, { ref: false })]);
     const endOffset = this.#position.offset;
+    const hasUnreadChanges = this.#replication === undefined && endOffset < this.#serverOffset;
     const copier = this.#copier;
     // A key that no change has queued, such as one that the previous run could not write, may be at the end offset itself.
     while ((copier.oldestChange?.position.offset ?? Infinity) <= endOffset) {
@@ -216,7 +226,7 @@ class Follower {
       await sleep(pollIntervalMs);
     }
     // A full sync that has started meanwhile empties the queue without copying it.
-    return this.#isInitialSyncDone;
+    return this.#isInitialSyncDone && !hasUnreadChanges;
   }
 
   /** Samples keys and returns any that the cluster has lost, for example in a flush. The replication stream cannot reveal such a loss. */
@@ -527,6 +537,7 @@ class Follower {
     this.#catchUpTask = undefined;
     const client = await this.#clients.server.get(0);
     const { offset } = parseInfo(String(await client.callOrThrow('INFO', 'replication')));
+    this.#serverOffset = offset;
     while (this.#position.offset < offset) {
       if (this.#replication === undefined)
         throw new ConnectionLostError(`${this.#serverName} has closed the connection.`);

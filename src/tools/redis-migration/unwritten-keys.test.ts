@@ -127,6 +127,56 @@ test('the follower has not caught up if a full sync discards a change that it wa
   assert.equal(isSynced, false);
 });
 
+/** Drops the replication link, and keeps it down until the returned function is called. */
+function cutLink(server: FakePrimary): () => void {
+  let restore = (): void => undefined;
+  const restored = new Promise<undefined>((resolve) => (restore = () => resolve(undefined)));
+  server.intercept = ([name]) => (name === 'PSYNC' ? restored : undefined);
+  server.drop();
+  return restore;
+}
+
+test('the follower has not caught up if its link has dropped just before the last change', async (t) => {
+  const [server, cluster] = await startBothSides(t, 'job');
+  const { isSynced, unresponsiveMs } = await followUntil([server, cluster], async () => {
+    t.after(cutLink(server));
+    await server.write('SET', 'last', 'v');
+    return true;
+  });
+  assert.equal(isSynced && unresponsiveMs === 0, false);
+});
+
+test('the follower has not caught up if a silent server returns only after the interruption [slow]', async (t) => {
+  const [server, cluster] = await startBothSides(t, 'job');
+  let restoreLink: (() => void) | undefined;
+  let countTimeouts = (): number => 0;
+  const afterTimeout = (): Promise<void> => {
+    const count = countTimeouts();
+    return until(() => countTimeouts() > count);
+  };
+  const recover = async (): Promise<void> => {
+    await afterTimeout();
+    await afterTimeout();
+    restoreLink?.();
+    await afterTimeout();
+    await afterTimeout();
+    t.mock.restoreAll();
+  };
+  const { unresponsiveMs } = await followUntil([server, cluster], async (line) => {
+    if (restoreLink === undefined) {
+      countTimeouts = timeOutWrites(t, Infinity);
+      await server.write('RPUSH', 'jobs', 'second');
+      await afterTimeout();
+      restoreLink = cutLink(server);
+      await server.write('SET', 'last', 'v');
+    }
+    if (!line.includes('waiting for the server')) return false;
+    void recover();
+    return true;
+  });
+  assert.ok(unresponsiveMs > 0);
+});
+
 test('the next run shows a refused key as not written, and does not stop before it is written', async (t) => {
   const [server, cluster] = await startBothSides(t, 'x'.repeat(valueBytesMax + 1));
   const first = await followBriefly(server, cluster);
