@@ -39,6 +39,16 @@ test('a route that writes refuses a `w` or `regions` that it would not meet', as
   }
 });
 
+test('a batch may repeat the `w` of all its paths, and a function library counts as a write', async (t) => {
+  const { url } = await startClientHarness(t);
+  const postBatch = (...paths: readonly string[]): Promise<string> =>
+    post(`${url}/keys/batch?w=3`, { method: 'PUT', requests: paths.map((path) => ({ path, value: 'v' })) });
+  assert.match(await postBatch('/kv/a?w=3', '/kv/b?ttl=5&w=3'), /^200/);
+  assert.match(await postBatch('/kv/a?w=3', '/kv/b'), /^400/);
+  assert.match(await post(`${url}/redis?w=3`, ['FUNCTION', 'FLUSH']), /^400 .*always writes with/s);
+  assert.match(await post(`${url}/redis?w=3`, ['FUNCTION', 'LIST']), /^200/);
+});
+
 test('a request that only reads may have any `w`', async (t) => {
   const { url } = await startClientHarness(t);
   const reads = {

@@ -8,6 +8,8 @@ interface RouteDurability {
   readonly node: Pick<NodeApi, 'ring'>;
   /** Whether every write is an atomic update, which waits for an accept quorum even if W is lower. */
   readonly isAtomic?: boolean;
+  /** Whether each write of the request has its own value of a parameter, which it honours. */
+  readonly isOverridden?: (name: string) => boolean;
   readonly advice?: string;
 }
 
@@ -17,12 +19,14 @@ export function refuseIgnoredDurability(
   {
     node,
     isAtomic = false,
+    isOverridden,
     advice = 'for more, write each key with PUT or DELETE /kv/<key>',
   }: RouteDurability,
 ): void {
   for (const [name, value] of new URLSearchParams(query)) {
     const isW = name.toLowerCase() === 'w';
     if (!isW && name.toLowerCase() !== 'regions') continue;
+    if (isOverridden?.(name) === true) continue;
     const { quorum } = node.ring();
     const w = isAtomic ? quorumSizes(quorum).accept : quorum.w;
     const metCount = isW ? w : 1;

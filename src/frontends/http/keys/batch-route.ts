@@ -86,7 +86,12 @@ export function batchRoute(
     bodySchema,
     async ({ body: { method, requests }, query, exchange }) => {
       if (query !== '' && method === 'PUT')
-        refuseIgnoredDurability(query, { node, advice: 'add it to the path of each request' });
+        refuseIgnoredDurability(query, {
+          node,
+          isOverridden: (name) =>
+            requests.every(({ path }) => new URLSearchParams(path.split('?')[1]).has(name)),
+          advice: 'add it to the path of each request',
+        });
       // A long poll would hold up the other keys.
       const { prefer: _wait, 'transfer-encoding': _framing, ...headers } = exchange.requestHeaders;
       const batch = { method, exchange, headers, replyRecorder, replyBytes: 0 };

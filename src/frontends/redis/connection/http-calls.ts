@@ -47,7 +47,13 @@ export async function runHttpCalls(server: DatabaseContext, request: GatewayRequ
 
 /** Implements `RedisGateway.isWrite`. */
 export function isWriteCall(args: readonly Buffer[]): boolean {
-  return mayWrite(args) && lookupCommand(args).flags.includes('write');
+  if (!mayWrite(args)) return false;
+  const { name, flags } = lookupCommand(args);
+  // Function libraries are stored in a key.
+  return (
+    flags.includes('write') ||
+    (name === 'function' && /^(?:load|delete|flush|restore)$/.test(toKeyword(args[1])))
+  );
 }
 
 async function runInSession(session: Session, request: GatewayRequest): Promise<Buffer> {
