@@ -104,6 +104,9 @@ const pauses = [
   ...listCells('one-url', /redis|rueidis|subscriber/),
 ];
 
+/** Without the rows that the performance page has. */
+const kvrocksTable = kvrocksMarkdown(results).replaceAll(/^\| `(?:SET|GET|INCR)` .*\n/gm, '');
+
 const passages: Readonly<Record<string, readonly Passage[]>> = {
   'README.md': [
     [/^\| server \| killed .*(?:\n\|.*)+/m, formatTable(readTable('failover'))],
@@ -114,17 +117,19 @@ const passages: Readonly<Record<string, readonly Passage[]>> = {
     [/[\d.]+ to [\d.]+(?= times if they are spread)/, formatSlowdown(/all nodes/)],
     [/(?<=pauses a client for up to )\d+/, String(Math.ceil(Math.max(...pauses.map(Number))))],
   ],
-  'docs/guides/comparison.md': [[/^\| operation \| mini-dynamo, .*\n(?:\|.*\n)+/m, kvrocksMarkdown(results)]],
+  'docs/guides/comparison.md': [[/^\| operation \| mini-dynamo, .*\n(?:\|.*\n)+/m, kvrocksTable]],
   'docs/guides/compatible-packages.md': [tablePassage('applications')],
   'docs/operations/client-failover.md': [tablePassage('clients'), tablePassage('one-url')],
-  'docs/operations/high-availability.md': [tablePassage('failover')],
   'docs/operations/production.md': [
     [
       /(?<=the cluster handles about )[\d,]+ writes or [\d,]+/,
       `${formatCoreRate('PUT')} writes or ${formatCoreRate('GET')}`,
     ],
   ],
-  'docs/reference/performance.md': [markedPassage('results', summaryMarkdown(results).trimEnd())],
+  'docs/reference/performance.md': [
+    markedPassage('results', summaryMarkdown(results).trimEnd()),
+    markedPassage('failover', readTable('failover').conditions),
+  ],
 };
 
 for (const [page, generated] of Object.entries(passages)) {

@@ -8,6 +8,8 @@ import { existsSync, globSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 
+import { releasedLinks } from './released-links.ts';
+
 const repository = path.join(import.meta.dirname, '../..');
 const pages = globSync(['*.md', '{test,tooling}/*.md', 'benchmark/**/*.md', 'docs/**/*.md'], {
   cwd: repository,
@@ -52,7 +54,7 @@ test('every link between the pages leads somewhere', () => {
 
 test('every page and heading that a message, a comment or a test names exists', () => {
   const folders = '{bin,src,console,deploy,scripts,test,benchmark,examples,.github}';
-  const files = globSync([`${folders}/**/*.{ts,mjs,js,html,yaml,yml,sh}`, '*.{ts,yaml}', 'Makefile'], {
+  const files = globSync([`${folders}/**/*.{ts,mjs,js,html,yaml,yml,sh,cfg,service,txt}`, '*.{ts,yaml}', 'Makefile'], {
     cwd: repository,
     exclude: ['**/node_modules'],
   });
@@ -70,6 +72,14 @@ test('every page and heading that a message, a comment or a test names exists', 
     found.filter(({ isThere }) => !isThere).map(({ name }) => name),
     [],
   );
+});
+
+test('every link that a released version prints still leads somewhere', () => {
+  const broken = releasedLinks.filter((link) => {
+    const [file = '', anchor] = link.split('#');
+    return !leadsSomewhere(path.join(repository, file), anchor);
+  });
+  assert.deepEqual(broken, []);
 });
 
 test('a function that a table names beside its file exists', () => {

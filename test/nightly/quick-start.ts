@@ -9,6 +9,8 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 
+import { eventually } from '../support/wait.ts';
+
 const nobody = 65_534;
 const isRoot = process.getuid?.() === 0;
 const home = mkdtempSync(join(tmpdir(), 'quick-start-'));
@@ -28,16 +30,31 @@ mkdirSync(env.TMPDIR);
 if (isRoot) execFileSync('chown', ['-R', `${nobody}:${nobody}`, home]);
 try {
   const [, block = ''] = /```sh\n(.*?)\n```/s.exec(readFileSync(join(clone, 'README.md'), 'utf8')) ?? [];
-  const outputs = block.split('\n').map((line) => {
-    const { status, stdout, stderr } = runAsUser(line);
-    console.log(`$ ${line}\n${stdout}${stderr}`);
-    assert.equal(status, 0, line);
-    return stdout.trim();
-  });
-  assert.equal(outputs.filter((text) => text === 'hello').length, 2, 'both reads return the value');
+  const lines = block.split('\n');
+  const findLine = (pattern: RegExp): string =>
+    lines.find((line) => pattern.test(line)) ?? assert.fail(`no command matches ${pattern.source}`);
+  const showHints = findLine(/\/debug\/hints/);
+  const restart = findLine(/^make start-n1/);
+  const read = findLine(/# prints: /);
+  // A node stores and delivers hints in the background, and a reader types more slowly than this program.
+  const waitForHints = (pattern: RegExp): Promise<void> => eventually(() => assert.match(type(showHints), pattern));
+  for (const line of lines) {
+    const output = type(line);
+    if (line === showHints) await waitForHints(/"targets":\{"n1":1\}/);
+    if (line === restart) await waitForHints(/"count":0\b/);
+    if (line === read) assert.equal(output, line.split('# prints: ')[1]);
+  }
 } finally {
   runAsUser('make down');
   rmSync(home, { recursive: true });
+}
+
+/** Runs a command that must succeed, and returns its output. */
+function type(line: string): string {
+  const { status, stdout, stderr } = runAsUser(line);
+  console.log(`$ ${line}\n${stdout}${stderr}`);
+  assert.equal(status, 0, line);
+  return stdout.trim();
 }
 
 function runAsUser(line: string): SpawnSyncReturns<string> {

@@ -16,7 +16,7 @@ import { startTimeoutMicros, type ScenarioContext } from './fault-phase.ts';
 const quiescenceTimeoutMicros = 120_000_000;
 /** Polling interval. It is long because inspecting all Paxos promises and B+trees costs as much as simulating many events. */
 const pollMicros = 200_000;
-/** How long a node may refuse writes after a crash soon after its disk hung (docs/operations/troubleshooting.md, "Clocks"). */
+/** How long a node may refuse writes after a crash soon after its disk hung (docs/reference/known-gaps.md, "Clocks"). */
 const clockBoundLeadMsMax = 30_000;
 
 /**

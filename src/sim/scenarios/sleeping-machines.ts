@@ -3,7 +3,7 @@
  * The cluster is idle or runs the mixed workload, and another machine may be down.
  *
  * Afterwards, requests must succeed within five seconds, locks must have one holder, and abandoned writes must not replace newer ones
- * (`wake-probes.ts`). The probes leave out only the exceptions of docs/reference/guarantees.md, "Pauses".
+ * (`wake-probes.ts`). The probes leave out only the exceptions of docs/reference/known-gaps.md, "Pauses".
  */
 
 import type { Timing } from '../../core/config.ts';

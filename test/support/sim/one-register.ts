@@ -3,7 +3,7 @@
  * clients that follow one `WriteDiscipline`.
  *
  * The seed's plan determines the node crashes, clock skew and network faults. `KeyRegister` checks the history, and
- * docs/reference/guarantees.md describes what each discipline guarantees.
+ * docs/reference/consistency.md describes what each discipline guarantees.
  */
 
 import type { Dot } from '../../../src/core/record/dot.ts';
