@@ -9,7 +9,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 
-import { eventually } from '../support/wait.ts';
+import { until } from '../support/wait.ts';
 
 const nobody = 65_534;
 const isRoot = process.getuid?.() === 0;
@@ -37,7 +37,7 @@ try {
   const restart = findLine(/^make start-n1/);
   const read = findLine(/# prints: /);
   // A node stores and delivers hints in the background, and a reader types more slowly than this program.
-  const waitForHints = (pattern: RegExp): Promise<void> => eventually(() => assert.match(type(showHints), pattern));
+  const waitForHints = (pattern: RegExp): Promise<void> => until(() => pattern.test(type(showHints)), `the hints never matched ${pattern.source}`);
   for (const line of lines) {
     const output = type(line);
     if (line === showHints) await waitForHints(/"targets":\{"n1":1\}/);
