@@ -54,10 +54,13 @@ test('every link between the pages leads somewhere', () => {
 
 test('every page and heading that a message, a comment or a test names exists', () => {
   const folders = '{bin,src,console,deploy,scripts,test,benchmark,examples,.github}';
-  const files = globSync([`${folders}/**/*.{ts,mjs,js,html,yaml,yml,sh,cfg,service,txt}`, '*.{ts,yaml}', 'Makefile'], {
-    cwd: repository,
-    exclude: ['**/node_modules'],
-  });
+  const files = globSync(
+    [`${folders}/**/*.{ts,mjs,js,html,yaml,yml,sh,cfg,service,txt}`, '*.{ts,yaml}', 'Makefile'],
+    {
+      cwd: repository,
+      exclude: ['**/node_modules'],
+    },
+  );
   const found = files.flatMap((file) => {
     const text = readFileSync(path.join(repository, file), 'utf8');
     // Tests quote them in regular expressions, too.

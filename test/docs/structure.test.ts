@@ -17,7 +17,9 @@ function readPage(page: string): string {
 /** The text below a second-level heading, with its subsections. */
 function readSection(page: string, heading: string): string {
   const sections = readPage(page).split(/^## /m);
-  return sections.find((text) => text.startsWith(`${heading}\n`)) ?? assert.fail(`${page} lacks "${heading}"`);
+  return (
+    sections.find((text) => text.startsWith(`${heading}\n`)) ?? assert.fail(`${page} lacks "${heading}"`)
+  );
 }
 
 /** The pages whose links start the items of a section's numbered list, or the rows of its tables. */
@@ -45,7 +47,9 @@ test('every page is listed once: on the reading path, for look-up, or for contri
     ...listPages(index, 'Look-up'),
     ...listPages('CONTRIBUTING.md', 'Internals and decisions'),
   ];
-  const pages = globSync('docs/{guides,operations,reference,internals}/*.md', { cwd: repository }).map((page) => page.replaceAll('\\', '/'));
+  const pages = globSync('docs/{guides,operations,reference,internals}/*.md', { cwd: repository }).map(
+    (page) => page.replaceAll('\\', '/'),
+  );
   assert.deepEqual(
     pages.filter((page) => listed.filter((entry) => entry === page).length !== 1),
     [],

@@ -37,7 +37,8 @@ try {
   const restart = findLine(/^make start-n1/);
   const read = findLine(/# prints: /);
   // A node stores and delivers hints in the background, and a reader types more slowly than this program.
-  const waitForHints = (pattern: RegExp): Promise<void> => until(() => pattern.test(type(showHints)), `the hints never matched ${pattern.source}`);
+  const waitForHints = (pattern: RegExp): Promise<void> =>
+    until(() => pattern.test(type(showHints)), `the hints never matched ${pattern.source}`);
   for (const line of lines) {
     const output = type(line);
     if (line === showHints) await waitForHints(/"targets":\{"n1":1\}/);
