@@ -231,8 +231,8 @@ export const edgeMutations: readonly Mutation[] = [
   {
     name: 'lost-attempt-remembered',
     guarantee: "a conflict after a lost reply may be with the client's own write",
-    file: 'src/client/failover.ts',
-    find: "hasUntrackedAttempt ||= response.error.outcome === 'unknown' && response.retryOf === undefined;",
+    file: 'src/client/attempt-tally.ts',
+    find: 'this.#hasUntrackedAttempt ||= isUnknown && retryOf === undefined;',
     replace: '',
     tests: ['src/client/client.test.ts'],
   },
