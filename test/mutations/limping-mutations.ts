@@ -112,7 +112,7 @@ export const limpingMutations: readonly Mutation[] = [
   {
     name: 'limping-names-not-itself',
     guarantee: 'a limping node does not send Sentinel clients back to itself',
-    file: 'src/replica/master/master-tracker.ts',
+    file: 'src/replica/master/next-view.ts',
     find: ' && !isLimpingMaster',
     replace: '',
     tests,

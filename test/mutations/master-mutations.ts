@@ -8,9 +8,9 @@ export const masterMutations: readonly Mutation[] = [
   {
     name: 'master-needs-quorum',
     guarantee: 'a node that has lost its quorum is not reported as the master',
-    file: 'src/replica/master/master-tracker.ts',
-    find: 'const reason = hasQuorum ?',
-    replace: 'const reason = true ?',
+    file: 'src/replica/master/next-view.ts',
+    find: "if (!health.hasQuorum) return { kind: 'no-quorum' };",
+    replace: '',
     tests,
   },
   {
@@ -25,9 +25,9 @@ export const masterMutations: readonly Mutation[] = [
     name: 'master-needs-link-home',
     guarantee:
       'a follower node that alone has lost its link to the home region is not reported as the master',
-    file: 'src/replica/master/master-tracker.ts',
-    find: 'return isIsolated\n',
-    replace: 'return false\n',
+    file: 'src/replica/master/next-view.ts',
+    find: "if (health.isIsolated) return { kind: 'home-unreachable' };",
+    replace: '',
     tests,
   },
   {

@@ -1,5 +1,6 @@
 /**
- * Tracks the master, which is the node reported to Sentinel clients (`choose-master.ts`). Notifies peers and frontends when it changes.
+ * Tracks the master, which is the node reported to Sentinel clients. `next-view.ts` makes the decisions. This file gathers their
+ * inputs, and notifies peers and frontends of changes.
  *
  * Each node's choice is piggybacked on heartbeat replies. Once any client has asked for the master, a node also announces each change
  * immediately, by asking all peers for a heartbeat probe. Until then, extra messages are sent only while a disk stalls (`disk-watchdog.ts`).
@@ -17,20 +18,18 @@ import type { PeerHealth } from '../peers/liveness/peer-health.ts';
 import type { PeerLag } from '../peers/liveness/peer-lag.ts';
 import type { RegionPeers } from '../regions/region-peers.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import {
-  chooseFirstHealthy,
-  chooseMaster,
-  chooseSuccessor,
-  listHealthyNodes,
-  isMasterSeenHealthy,
-  noChoice,
-  reachesQuorum,
-  type MasterChoice,
-  type ClusterView,
-} from './choose-master.ts';
+import { chooseSuccessor, noChoice, reachesQuorum, type MasterChoice } from './choose-master.ts';
 import type { DiskWatchdog } from './disk-watchdog.ts';
 import type { IsQuorum, MemberLag } from './limp-vote.ts';
 import type { LimpWatchdog } from './limp-watchdog.ts';
+import {
+  computeNextView,
+  describeUnhealthyReason,
+  hasStalledDisk,
+  type NextView,
+  type UnhealthyReason,
+  type ViewInputs,
+} from './next-view.ts';
 
 /** Why a node sends its clients away. If an operator has `planned` it, the node can still run their requests. */
 export type StepDownCause = 'planned' | 'unhealthy';
@@ -101,17 +100,10 @@ interface MasterTrackerDependencies {
   readonly refusal: string | undefined;
 }
 
-const announcedFields = ['master', 'seesMaster', 'reachesHome', 'isHealthy', 'isQueried'] as const;
-/** The fields that are announced while any member's disk stalls, also without Sentinel clients. */
-const diskFields = ['disk', 'isHealthy'] as const;
-
 /** One recomputation asks about up to six sets of members. */
 const cachedQuorumsMax = 16;
 
-const noQuorumReason = 'for most keys, this node does not reach a majority of the replicas';
-const hungDiskReason = 'the disk of this node does not respond';
 const limpingWorkerReason = 'this node is limping, as another of its workers has found';
-const homeUnreachableReason = 'this node cannot reach the home region, although its peers can';
 
 export class MasterTracker implements MasterApi {
   readonly #dependencies: () => MasterTrackerDependencies;
@@ -123,14 +115,10 @@ export class MasterTracker implements MasterApi {
   /** What the members that are up have last reported. This member's entry is empty. */
   #liveViews: ReadonlyMap<NodeId, MasterView | undefined> = new Map();
   #steppedDownMembers: readonly string[] = [];
-  #clusterView: Omit<ClusterView, 'peerChoices'> & { readonly peerChoices: readonly MasterView[] } = {
-    members: [],
-    peerChoices: [],
-    hasQuorum: false,
-  };
+  #clusterView: NextView['clusterView'] = { members: [], peerChoices: [], hasQuorum: false };
   #master: NodeId | undefined;
   #healthyNodes: readonly NodeId[] = [];
-  #unhealthyReason: string | undefined;
+  #unhealthyReason: UnhealthyReason | undefined;
   #sentinelPort: number | undefined;
   #canReachHomeRegions = false;
   /** The monotonic time since which this member lacks a link to a home region that a healthy peer has. */
@@ -177,25 +165,20 @@ export class MasterTracker implements MasterApi {
     return this.#steppedDownMembers.includes(member);
   }
 
-  /** Set while the disk of this node hangs. The workers of a node share the disk and the clients, so the first to notice speaks for all. */
+  /** Set while the disk of this node hangs. */
   get hungDiskReason(): string | undefined {
-    const { diskWatchdog, epoch } = this.#dependencies();
-    const isHung =
-      diskWatchdog.state === 'hung' ||
-      epoch.config.members.some(
-        ({ id, node }) => this.#liveViews.get(id)?.disk === 'hung' && node === this.#localNodeId,
-      );
-    return isHung ? hungDiskReason : undefined;
+    return this.#isDiskHung ? describeUnhealthyReason({ kind: 'hung-disk' }) : undefined;
   }
 
   unhealthyReason(): string | undefined {
     this.#wasChecked = true;
     this.recompute();
-    return this.#dependencies().refusal ?? this.#unhealthyReason;
+    const reason = this.#unhealthyReason;
+    return this.#dependencies().refusal ?? (reason && describeUnhealthyReason(reason));
   }
 
   get isPartitioned(): boolean {
-    return this.#unhealthyReason === noQuorumReason || this.#unhealthyReason === homeUnreachableReason;
+    return this.#unhealthyReason?.kind === 'no-quorum' || this.#unhealthyReason?.kind === 'home-unreachable';
   }
 
   get isCutOff(): boolean {
@@ -256,8 +239,7 @@ export class MasterTracker implements MasterApi {
     this.recompute();
     const { isHealthy, isQueried } = this.#localView;
     // A hung disk also sheds the clients of a load balancer, which usually leaves open connections alone.
-    const shouldShed =
-      !isHealthy && (isQueried || this.hungDiskReason !== undefined) && nowMs <= this.#shedClientsUntilMs;
+    const shouldShed = !isHealthy && (isQueried || this.#isDiskHung) && nowMs <= this.#shedClientsUntilMs;
     // A client that is disconnected too early may ask a peer that still reports this node as the master.
     const shouldStepDown = this.#wasDeposed && !this.#isReportedAsMaster();
     if (shouldStepDown) this.#wasDeposed = false;
@@ -270,62 +252,26 @@ export class MasterTracker implements MasterApi {
   /** Recomputes the choice, starting from `initialChoice`. Called whenever a peer has replied or gone down. */
   recompute(initialChoice: MasterChoice = this.#localView): void {
     if (this.#stage === 'stopped') return;
-    const { services, epoch, diskWatchdog, limpWatchdog, isSwitchingEpoch } = this.#dependencies();
-    const { id: self, members, timing } = epoch.config;
+    const { services, epoch } = this.#dependencies();
     const nowMs = services.clock.monotonicNow();
-    const liveViews = this.#collectViews(nowMs);
-    const hasQuorum = liveViews.has(self) && this.#reachesQuorum([...liveViews.keys()]);
-    const limpingReason = this.#limpingReason;
-    const reason = hasQuorum ? (this.#findLocalProblem(nowMs) ?? limpingReason) : noQuorumReason;
-    // What a limping member knows of its peers may be old. It starts no term, and does not trust a peer that still sees it as healthy.
-    const isLimping = limpingReason !== undefined;
-    const canServe = reason === undefined;
-    const isHealthy = canServe && this.#stage === 'serving';
-    this.#unhealthyReason = isHealthy ? undefined : (reason ?? 'this node is stopping');
-    const peerChoices = [...liveViews.values()].filter((masterView) => masterView !== undefined);
-    const view = (this.#clusterView = {
-      peerChoices,
-      hasQuorum: hasQuorum && !isLimping,
-      termMin: Math.floor(services.clock.wallNow() / 1_000),
-      members: members.map(({ id, node = id }) => ({
-        node,
-        isHealthy: id === self ? isHealthy : this.#isPeerHealthy(id),
-      })),
-    });
-    const previousView = this.#localView;
-    const choice = this.#canGossip ? chooseMaster(initialChoice, view) : chooseFirstHealthy(view);
-    const isQueried =
-      this.#wasQueried || previousView.isQueried || peerChoices.some((peerView) => peerView.isQueried);
-    this.#localView = {
-      ...choice,
-      isHealthy,
-      isQueried,
-      ...(this.#canReachHomeRegions && { reachesHome: true }),
-      ...(this.#sentinelPort !== undefined && { sentinelPort: this.#sentinelPort }),
-      ...(diskWatchdog.state !== 'working' && { disk: diskWatchdog.state }),
-      lag: limpWatchdog.report,
-    };
-    if (choice.master !== previousView.master && previousView.master === this.#localNodeId)
-      this.#wasDeposed = choice.isForced === true;
-    if (previousView.isHealthy && !canServe) {
-      this.#shedClientsUntilMs = nowMs + replicaLimits.sentinelDisconnectFactor * timing.peerDownAfterMs;
+    const previous = this.#localView;
+    const inputs = this.#gatherInputs(initialChoice, nowMs);
+    const next = computeNextView(previous, inputs);
+    this.#unhealthyReason = next.unhealthyReason;
+    this.#clusterView = next.clusterView;
+    this.#localView = next.localView;
+    const { master, isForced = false, isQueried } = next.localView;
+    if (master !== previous.master && previous.master === this.#localNodeId) this.#wasDeposed = isForced;
+    if (next.hasFailed) {
+      const { peerDownAfterMs } = epoch.config.timing;
+      this.#shedClientsUntilMs = nowMs + replicaLimits.sentinelDisconnectFactor * peerDownAfterMs;
       // The peers of a limping node have chosen its successor by now, and the disconnects need time to cross a bad link.
+      const isLimping = inputs.health.limpingMessage !== undefined;
       if (isLimping && isQueried) services.clock.setImmediate(() => this.#stepDown('unhealthy'));
     }
-    const hasChanged = (field: keyof MasterView): boolean => previousView[field] !== this.#localView[field];
-    const isDiskStalled = [previousView, this.#localView, ...peerChoices].some(hasStalledDisk);
-    const hasNews =
-      announcedFields.some(hasChanged) || previousView.lag?.laggingNode !== limpWatchdog.report.laggingNode;
-    if ((isQueried && hasNews) || (isDiskStalled && diskFields.some(hasChanged))) this.#announceSoon();
-    // Between epochs, the peers' choices are not updated. If that lasts, clients must ask another sentinel.
-    const isStuck = isSwitchingEpoch && diskWatchdog.state === 'hung';
-    const isLimpingMaster = isLimping && choice.master === this.#localNodeId;
-    const isUsable = !isStuck && !isLimpingMaster && isMasterSeenHealthy(choice, peerChoices);
-    this.#setMaster(isUsable ? choice.master : undefined);
-    const unhealthyMembers = members.filter(
-      ({ id }, index) => liveViews.has(id) && view.members[index]?.isHealthy === false,
-    );
-    this.#setHealth(listHealthyNodes(view.members), unhealthyMembers);
+    if (next.mustAnnounce) this.#announceSoon();
+    this.#setMaster(next.master);
+    this.#setHealth(next);
     this.#onRecomputed?.();
   }
 
@@ -365,6 +311,17 @@ export class MasterTracker implements MasterApi {
     return members.find(({ id }) => id === self)?.node ?? self;
   }
 
+  /** The workers of a node share the disk and the clients, so the first to notice a hung disk speaks for all. */
+  get #isDiskHung(): boolean {
+    const { diskWatchdog, epoch } = this.#dependencies();
+    return (
+      diskWatchdog.state === 'hung' ||
+      epoch.config.members.some(
+        ({ id, node }) => this.#liveViews.get(id)?.disk === 'hung' && node === this.#localNodeId,
+      )
+    );
+  }
+
   /** Set while this node has stepped down because it limps. As with a hung disk, the first worker to notice speaks for all. */
   get #limpingReason(): string | undefined {
     const { epoch, limpWatchdog } = this.#dependencies();
@@ -372,6 +329,40 @@ export class MasterTracker implements MasterApi {
       ({ id, node }) => this.#liveViews.get(id)?.lag?.isLimping === true && node === this.#localNodeId,
     );
     return limpWatchdog.reason ?? (isWorkerLimping ? limpingWorkerReason : undefined);
+  }
+
+  #gatherInputs(initialChoice: MasterChoice, nowMs: number): ViewInputs {
+    const { services, epoch, diskWatchdog, limpWatchdog, isSwitchingEpoch } = this.#dependencies();
+    const { id: self, members, timing } = epoch.config;
+    const liveViews = this.#collectViews(nowMs);
+    return {
+      self,
+      health: {
+        hasQuorum: liveViews.has(self) && this.#reachesQuorum([...liveViews.keys()]),
+        // When a whole region fails or returns, the members notice at slightly different times. That must move no client.
+        isIsolated: nowMs - this.#isolatedSinceMs >= timing.peerDownAfterMs,
+        isDiskHung: this.#isDiskHung,
+        clockMessage: services.nodeClock.mintProblem?.message,
+        limpingMessage: this.#limpingReason,
+        isStopping: this.#stage !== 'serving',
+      },
+      members: members.map(({ id, node = id }) => ({
+        id,
+        node,
+        isUp: liveViews.has(id),
+        isHealthy: id !== self && this.#isPeerHealthy(id),
+      })),
+      peerViews: [...liveViews.values()].filter((masterView) => masterView !== undefined),
+      initialChoice,
+      termMin: Math.floor(services.clock.wallNow() / 1_000),
+      canGossip: this.#canGossip,
+      wasQueried: this.#wasQueried,
+      isSwitchingEpoch,
+      reachesHome: this.#canReachHomeRegions,
+      sentinelPort: this.#sentinelPort,
+      disk: diskWatchdog.state,
+      lag: limpWatchdog.report,
+    };
   }
 
   /** Updates and returns `#liveViews`, and takes the vote on a limping node. */
@@ -439,16 +430,6 @@ export class MasterTracker implements MasterApi {
     if (masterView === undefined)
       return !this.#canGossip || this.#dependencies().services.health.statusOf(id)?.hasSlowDisk !== true;
     return masterView.isHealthy || (masterView.master === undefined && masterView.disk !== 'hung');
-  }
-
-  /** Why this member can't serve although it has a quorum. */
-  #findLocalProblem(nowMs: number): string | undefined {
-    const { services, epoch } = this.#dependencies();
-    // When a whole region fails or returns, the members notice at slightly different times. That must move no client.
-    const isIsolated = nowMs - this.#isolatedSinceMs >= epoch.config.timing.peerDownAfterMs;
-    return isIsolated
-      ? homeUnreachableReason
-      : (this.hungDiskReason ?? services.nodeClock.mintProblem?.message);
   }
 
   #checkDisk(): void {
@@ -520,8 +501,7 @@ export class MasterTracker implements MasterApi {
     for (const listener of this.#listeners) listener.onMasterChange(master);
   }
 
-  #setHealth(healthyNodes: readonly NodeId[], unhealthyMembers: NodeConfig['members']): void {
-    const steppedDownMembers = healthyNodes.length === 0 ? [] : unhealthyMembers.map(({ id }) => id);
+  #setHealth({ healthyNodes, steppedDownMembers }: NextView): void {
     if (
       healthyNodes.join() === this.#healthyNodes.join() &&
       steppedDownMembers.join() === this.#steppedDownMembers.join()
@@ -531,8 +511,4 @@ export class MasterTracker implements MasterApi {
     this.#healthyNodes = healthyNodes;
     for (const listener of this.#listeners) listener.onHealthChange?.();
   }
-}
-
-function hasStalledDisk({ disk }: MasterView): boolean {
-  return disk === 'slow' || disk === 'hung';
 }
