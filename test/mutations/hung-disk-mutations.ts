@@ -138,7 +138,7 @@ export const hungDiskMutations: readonly Mutation[] = [
     name: 'departed-stamped-on-arrival',
     guarantee: 'a plain write that waits for the disk loses to a newer write',
     file: 'src/replica/requests/coordinator/request-sender.ts',
-    find: 'first && { first, mintedAtMs, usedCount: 0 }',
+    find: 'first && { first, count: writes.length, mintedAtMs, usedCount: 0 }',
     replace: 'undefined',
     tests: ['test/simulation/departed-clients.test.ts'],
   },

@@ -85,3 +85,9 @@ test('readings are ordered by milliseconds, then by counter', () => {
     }),
   );
 });
+
+test('asking for no timestamps, or for more than a millisecond has, is a bug', () => {
+  for (const count of [0, 0x1_0001])
+    assert.throws(() => new HybridLogicalClock().issue(5, 10, count), /fit in one millisecond/);
+  assert.deepEqual(new HybridLogicalClock().issue(5, 10, 0x1_0000), { wallMs: 5, counter: 0 });
+});

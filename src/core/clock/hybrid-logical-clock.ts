@@ -8,6 +8,8 @@
  * and keeps the clock monotonic across restarts.
  */
 
+import { assert } from '../errors.ts';
+
 /** A hybrid logical timestamp. Timestamps are totally ordered by `compareTimes`. */
 export interface HlcTime {
   /** Milliseconds since the Unix epoch, below 2^48. */
@@ -61,6 +63,10 @@ export class HybridLogicalClock {
    * timestamp. If they would be later than `limitMs`, returns undefined and changes nothing, because peers would refuse such timestamps.
    */
   issue(nowMs: number, limitMs: number, count = 1): HlcTime | undefined {
+    assert(
+      count >= 1 && count <= hlcCounterMax + 1,
+      'the timestamps must fit in one millisecond, and be at least one',
+    );
     const first = this.#successor(nowMs, count);
     if (first.wallMs > limitMs) return undefined;
     this.#wallMs = first.wallMs;

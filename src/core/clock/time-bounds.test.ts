@@ -72,3 +72,8 @@ test('an expiry is judged by the earliest bound, and is in doubt if only this no
   assert.deepEqual([hasPassed(8_000, time), hasPassed(9_501, time)], [true, false]);
   for (const atMs of [8_001, 9_500]) assert.throws(() => hasPassed(atMs, time), { code: 'NOT_READY' });
 });
+
+test('more readings than clocks are a bug', () => {
+  const reading = { minMs: 1, maxMs: 2 };
+  assert.throws(() => majorityBounds([reading, reading], 1), /at most one reading/);
+});

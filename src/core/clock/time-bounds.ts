@@ -8,7 +8,7 @@
  * Reads and writes that bypass consensus use only the local clock. `replica/peers/clock/majority-clock.ts` collects the clock readings.
  */
 
-import { StoreError } from '../errors.ts';
+import { assert, StoreError } from '../errors.ts';
 
 /** Bounds on the current time in wall-clock milliseconds, with `earliestMs <= nowMs <= latestMs`. */
 export interface TimeBounds {
@@ -33,6 +33,10 @@ export interface ClockReading {
  * reading.
  */
 export function majorityBounds(readings: readonly ClockReading[], clockCount: number): ClockReading {
+  assert(
+    readings.length <= clockCount,
+    'a clock must have at most one reading, or two majorities need not overlap',
+  );
   const majority = Math.floor(clockCount / 2) + 1;
   if (readings.length < majority) return { minMs: -Infinity, maxMs: Infinity };
   if (scratchTimes.length !== readings.length) scratchTimes = new Float64Array(readings.length);

@@ -88,3 +88,6 @@ describe('replicas', () => {
     assert.equal(describeDivergence([{ node: n1, state: undefined }]), 'blocked by n1: no answer');
   });
 });
+
+test('a floor that no member limits is a bug', () =>
+  assert.throws(() => computeFloorTarget([]), /at least one member/));

@@ -7,6 +7,7 @@
  * the same versions up to the floor, and none has lost data, a purged key can never reappear.
  */
 
+import { assert } from '../errors.ts';
 import type { NodeId } from '../config.ts';
 import { formatRoughDuration } from '../text/format-duration.ts';
 import { equalHashes, type RangeHash } from '../merkle/range-hash.ts';
@@ -34,6 +35,7 @@ export type FloorTarget =
 
 /** Computes the highest floor that the members' replies allow. */
 export function computeFloorTarget(replies: readonly MemberReply[]): FloorTarget {
+  assert(replies.length > 0, 'a floor must be limited by at least one member');
   let floorMs = Number.MAX_SAFE_INTEGER;
   let limitedBy = '';
   for (const reply of replies) {

@@ -30,7 +30,7 @@ import {
 } from './quorum-sizes.ts';
 
 /** The largest prepare quorum that the fast path can form: this node and one other replica (F1). */
-const fastPathQuorumMax = 2;
+export const fastPathQuorumMax = 2;
 
 /** Whether this node can use the fast path for keys with these replicas. */
 export function canUseFastPath(
@@ -227,7 +227,11 @@ export class AcceptBatch {
     if (this.#isSettled[index] === true || !this.#tallies.isDecided(index)) return;
     if (!this.#tallies.isMet(index)) return this.#onNoQuorum(index);
     this.#isSettled[index] = true;
-    const { proposals, nodeContext } = this.#options;
+    const { proposals, nodeContext, path } = this.#options;
+    assert(
+      path === 'write' || this.#isStoredLocally[index] === true,
+      'on the fast path, the proposer must store a chosen version',
+    );
     const proposal = proposals[index];
     if (proposal === undefined) return;
     // A transaction's write intents are not sent to other regions, since those regions can't tell whether the transaction commits.
@@ -250,9 +254,12 @@ export class AcceptBatch {
     this.#isSettled[index] = true;
     if (this.#options.path === 'change' && this.#isStoredLocally[index] === false)
       this.#releasePromise(index, false);
-    this.#options.proposals[index]?.onResult(
-      this.#refusalCounts[index] === this.#recipients.length ? 'refused' : 'missed',
+    const result = this.#refusalCounts[index] === this.#recipients.length ? 'refused' : 'missed';
+    assert(
+      result === 'missed' || this.#tallies.acks(index) === 0,
+      'a version that an acceptor holds must not count as refused',
     );
+    this.#options.proposals[index]?.onResult(result);
   }
 
   #releasePromise(index: number, isAccepted: boolean): void {

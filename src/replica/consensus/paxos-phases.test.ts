@@ -205,3 +205,11 @@ test('a decided prepare does not keep its round in memory while a replica has ye
   assert.equal(lateReplies.length, 1);
   for (const reply of lateReplies) reply();
 });
+
+test('a fast-path accept for a moving partition is a bug', () => {
+  const nodeContext = createProposerContext(new ManualClock(), () => assert.fail('nothing may be sent'));
+  const phases = new PaxosPhases(nodeContext, () => Promise.resolve(undefined));
+  const replicaSet = jointReplicaSet(replicaIds, replicaIds.slice(1));
+  const request = { record, pages: [], replicaSet, onResult: () => undefined };
+  assert.throws(() => phases.accept(request, 'change'), /two replicas must be a prepare quorum/);
+});

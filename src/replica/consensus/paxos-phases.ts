@@ -8,6 +8,7 @@
 
 import { countFitting } from '../../core/bytes/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
+import { assert } from '../../core/errors.ts';
 import { isGroupRecord } from '../../core/groups/group-record.ts';
 import { countJointly, voteWeight, AckTallies, type ReplicaSet } from '../../core/ring/quorum.ts';
 import { compareDots } from '../../core/record/dot.ts';
@@ -22,7 +23,12 @@ import { gatherReplies } from '../requests/coordinator/hedged-calls.ts';
 import { withSpan, type NodeContext } from '../node-context.ts';
 import { RouteBatches } from '../requests/coordinator/request-routes.ts';
 import { isIntact } from '../requests/coordinator/reconcile-read.ts';
-import { AcceptBatch, type AcceptBatchOptions, type ProposedVersion } from './accept-batch.ts';
+import {
+  AcceptBatch,
+  fastPathQuorumMax,
+  type AcceptBatchOptions,
+  type ProposedVersion,
+} from './accept-batch.ts';
 import {
   quorumSizes,
   classifyRefusal,
@@ -94,6 +100,13 @@ export class PaxosPhases {
     this.nodeContext = nodeContext;
     this.#resolveIntent = resolveIntent;
     this.quorums = quorumSizes(nodeContext.config.quorum);
+    const { n, r, w } = nodeContext.config.quorum;
+    const { prepare, accept } = this.quorums;
+    assert(
+      prepare + Math.min(prepare, accept, w) > n,
+      'a prepare quorum must intersect every prepare, accept and write quorum',
+    );
+    assert(accept + r > n, 'an accept quorum must intersect every read quorum');
   }
 
   /**
@@ -122,7 +135,7 @@ export class PaxosPhases {
     let cutoffMs = 0;
     return new Promise((resolve) => {
       const onReply = (replicaId: NodeId, promise: PrepareResult | undefined, refusal?: Refusal): void => {
-        pendingReplicas.delete(replicaId);
+        assert(pendingReplicas.delete(replicaId), 'each acceptor must reply only once to a prepare');
         firstRefusal ??= refusal;
         if (firstRefusal !== undefined)
           clock.startTimer(computeRefusalGraceMs(this.nodeContext, pendingReplicas, firstRefusal), () =>
@@ -220,6 +233,8 @@ export class PaxosPhases {
    * event-loop tick ends.
    */
   accept(request: AcceptRequest, path: AcceptPath): void {
+    const hasFastQuorum = this.quorums.prepare <= fastPathQuorumMax && !request.replicaSet.isMoving;
+    assert(path === 'write' || hasFastQuorum, 'on the fast path, two replicas must be a prepare quorum');
     const batches = this.#queuedAccepts[path] ?? this.#startAcceptBatches(path);
     batches.add(request.replicaSet, request, request.record.length + totalPageBytes(request.pages));
   }

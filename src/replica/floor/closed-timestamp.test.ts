@@ -149,3 +149,18 @@ describe('the closed timestamp', () => {
     assert.ok(timestamp !== undefined && timestamp.wallMs > closed);
   });
 });
+
+test('a write that ends twice is a bug, since it could release the floor for another write', () => {
+  const writes = new InFlightWrites();
+  writes.begin(wallMs);
+  writes.end(wallMs);
+  assert.throws(() => writes.end(wallMs), /only a write in flight/);
+});
+
+test('a write that begins below the closed timestamp neither lowers it nor counts as a bug', async () => {
+  const { clock, closedTimestamp, inFlightWrites } = await createHarness();
+  const closedMs = await closedTimestamp.advance();
+  inFlightWrites.begin(closedMs - 1_000);
+  clock.advance(100);
+  assert.equal(await closedTimestamp.advance(), closedMs);
+});

@@ -10,7 +10,7 @@
  */
 
 import type { Timing } from '../../core/config.ts';
-import { StoreError } from '../../core/errors.ts';
+import { assert, StoreError } from '../../core/errors.ts';
 import { importedAgeMsMax } from '../../core/record/imported-dot.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { StoreStatus } from '../../storage/store.ts';
@@ -40,7 +40,8 @@ export class InFlightWrites {
 
   end(wallMs: number): void {
     const count = this.#countsByTimestamp.get(wallMs) ?? 0;
-    if (count <= 1) this.#countsByTimestamp.delete(wallMs);
+    assert(count > 0, 'only a write in flight can end');
+    if (count === 1) this.#countsByTimestamp.delete(wallMs);
     else this.#countsByTimestamp.set(wallMs, count - 1);
   }
 }
@@ -90,7 +91,14 @@ export class ClosedTimestamp {
     this.#nodeClock.mint();
     const nowMs = Math.min(this.#clock.wallNow(), this.#nodeClock.last.wallMs);
     const oldestMs = this.#inFlightWrites.oldestMs ?? Number.MAX_SAFE_INTEGER;
+    const previousMs = this.#closedMs;
     this.#closedMs = Math.max(this.#closedMs, Math.min(nowMs - this.#lagMs, oldestMs - 1));
+    // A write may begin below the closed timestamp, for example after the clocks were set back.
+    const isBelowWrites = this.#closedMs > previousMs && this.#closedMs < oldestMs;
+    assert(
+      this.#closedMs === previousMs || isBelowWrites,
+      'the closed timestamp must never fall, nor pass a write in flight',
+    );
     // If the clocks were set back, the closed timestamp may be in the future. Cap the result, because a floor in the future would purge
     // values that have not expired yet.
     return Math.max(0, Math.min(this.#closedMs, this.#clock.wallNow() - this.#lagMs));

@@ -17,13 +17,14 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
-import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
+import { assert, errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import {
   describeDivergence,
   computeFloorTarget,
   describeForeignRecords,
   describeSlowClock,
   type MemberReply,
+  type ReplicaReply,
 } from '../../core/floor/floor-decision.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { limits } from '../../core/limits.ts';
@@ -251,7 +252,9 @@ export class FloorAdvancer {
         }));
         const reason = describeForeignRecords(reports, partition) || describeDivergence(replies);
         this.#setBlockReason([partition], reason);
-        if (reason === '') newFloors.push({ partition, floorMs });
+        if (reason !== '') continue;
+        assertNewFloor(floorMs, reports, replies);
+        newFloors.push({ partition, floorMs });
       }
     }
     if (newFloors.length > 0 && !signal.aborted) await this.#broadcastFloors(newFloors, signal);
@@ -350,6 +353,21 @@ export class FloorAdvancer {
     for (const partition of partitions) this.#blockReasons.set(partition, reason);
     if (reason !== '' && partitions.length > 0) observer.count('floor.blocked', partitions.length);
   }
+}
+
+/** Checks G1 of docs/internals/clocks-and-rebuilds.md once more, since a floor that is too high cannot be taken back. */
+function assertNewFloor(
+  floorMs: number,
+  reports: readonly MemberReply[],
+  replies: readonly ReplicaReply[],
+): void {
+  for (const report of reports) {
+    assert(report.closedTimestampMs !== undefined, 'a new floor needs a report from every member');
+    assert(floorMs <= report.closedTimestampMs, 'a new floor must not be above any closed timestamp');
+    assert(floorMs < (report.oldestHint?.wallMs ?? Infinity), 'a new floor must be below every hint');
+  }
+  for (const { state } of replies)
+    assert(state?.isAuthoritative === true, 'a new floor needs every replica to be authoritative');
 }
 
 function toReplicaState(

@@ -6,6 +6,7 @@
  * that one transaction writes share that id.
  */
 
+import { assert } from '../../core/errors.ts';
 import { PageMap } from '../../core/btree/page-map.ts';
 import type { PageId } from '../../core/btree/page-id.ts';
 import { decodePage, isInnerPage, type Page } from '../../core/btree/page.ts';
@@ -83,6 +84,7 @@ class GenerationalCache {
   /** Caches a copy of a page, since `id` and `bytes` may be views of a much larger buffer. Returns the copy. */
   add(tree: TreeName, id: PageId, bytes: Uint8Array): Uint8Array {
     if (this.#copyCount++ >= this.#pagesMax / 2) {
+      assert(this.#newerPages.size <= this.#pagesMax / 2, 'a generation must hold at most half of the pages');
       this.#olderPages = this.#newerPages;
       this.#newerPages = new PageMap();
       this.#copyCount = 1;

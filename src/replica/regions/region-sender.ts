@@ -7,6 +7,7 @@
 
 import { countFitting } from '../../core/bytes/bytes.ts';
 import type { NodeId } from '../../core/config.ts';
+import { assert } from '../../core/errors.ts';
 import { limits } from '../../core/limits.ts';
 import { buildRun, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -144,6 +145,7 @@ export class RegionSender {
     const { observer, checksum, config } = this.#options.nodeContext;
     const onDone = (storedCount: number): void => {
       queue.bytes -= batch.reduce((sum, { bytes }) => sum + bytes, 0);
+      assert(queue.bytes >= 0, 'a batch must not release more bytes than its queue holds');
       if (storedCount > 0) observer.count('regions.sent', storedCount);
       if (storedCount < batch.length) observer.count('regions.left-out', batch.length - storedCount);
     };

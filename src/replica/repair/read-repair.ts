@@ -5,6 +5,7 @@
  */
 
 import type { NodeId } from '../../core/config.ts';
+import { assert } from '../../core/errors.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { buildRun } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
@@ -44,6 +45,10 @@ export class ReadRepair {
       onResult: (_, result) => {
         this.#inFlightCount--;
         this.#inFlightBytes -= bytes;
+        assert(
+          this.#inFlightCount > 0 || this.#inFlightBytes === 0,
+          'the last read repair must release the last bytes',
+        );
         const isStored = result.kind === 'stored' && result.refusals.length === 0;
         observer.count(isStored ? 'read-repairs.done' : 'read-repairs.failed');
       },

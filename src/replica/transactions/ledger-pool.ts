@@ -5,6 +5,7 @@
  * lists its keys. So a transaction reserves its space before it writes intents, and one with many keys gets a ledger of its own.
  */
 
+import { assert } from '../../core/errors.ts';
 import { countJointly, type ReplicaSet } from '../../core/ring/quorum.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { ledgerKey, ledgerOverheadBytes, listedKeyBytes } from '../../core/transactions/ledger.ts';
@@ -90,5 +91,12 @@ export class LedgerPool {
 
 function reserveIn(ledger: Ledger, bytes: number): LedgerReservation {
   ledger.reservedBytes += bytes;
-  return { ledger: ledger.key, release: () => void (ledger.reservedBytes -= bytes) };
+  const release = (): void => {
+    assert(
+      bytes <= ledger.reservedBytes,
+      'a transaction must not release more space than its ledger has reserved',
+    );
+    ledger.reservedBytes -= bytes;
+  };
+  return { ledger: ledger.key, release };
 }

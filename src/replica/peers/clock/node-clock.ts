@@ -23,7 +23,7 @@
  */
 
 import { defaultTiming, type NodeConfig, type NodeId, type Timing } from '../../../core/config.ts';
-import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../../core/errors.ts';
+import { assert, errorCodeOf, errorMessageOf, type ErrorCode } from '../../../core/errors.ts';
 import { formatRoughDuration } from '../../../core/text/format-duration.ts';
 import { HybridLogicalClock, type HlcTime } from '../../../core/clock/hybrid-logical-clock.ts';
 import { featureLevels } from '../../../core/ring/cluster-level.ts';
@@ -509,6 +509,13 @@ export class NodeClock {
       const promisedUntilMs = this.#hasPromisedSinceSave ? boundMs : this.#promisedUntilMs;
       this.#promisedUntilMs = Math.min(this.#promisedUntilMs, promisedUntilMs);
       this.#hasPromisedSinceSave = false;
+      assert(boundMs > this.#hybridClock.lastMs, 'a new bound must be above every timestamp so far');
+      // A crash during the save may leave the old bounds or the new ones on disk.
+      assert(this.#boundMs <= boundMs, 'the bound in use must not exceed the bound that is being saved');
+      assert(
+        this.#promisedUntilMs <= promisedUntilMs,
+        'no ballot may be promised above the bound that is being saved',
+      );
       await this.#saveBound(boundMs, promisedUntilMs, this.#confirmedMsToSave());
       this.#boundMs = Math.max(this.#boundMs, boundMs);
       this.#promisedUntilMs = promisedUntilMs;

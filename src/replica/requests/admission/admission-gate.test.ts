@@ -358,3 +358,20 @@ test('a request that times out at a closed gate is refused for the reason that s
   }
   assert.ok(gate.tryEnter());
 });
+
+test('leaving without admission, or waiting below the limit, is a bug', () => {
+  const { gate } = createHarness(1);
+  assert.throws(() => gate.leave(0, false), /only an admitted request/);
+  assert.throws(() => gate.wait({ client: undefined, waitMsMax: longTimeoutMs }), /below its limit/);
+});
+
+test('releasing a large write twice is a bug', () => {
+  const limiter = new LargeWriteLimiter({ clock: new ManualClock(), observer: silentObserver });
+  const write = createWrite(
+    murmur3,
+    { key: Buffer.from('k'), value: new Uint8Array(1), client: undefined },
+    () => undefined,
+  );
+  limiter.acquire(write, { start: () => limiter.release(write), refuse: (reason) => assert.fail(reason) });
+  assert.throws(() => limiter.release(write), /only a large write in flight/);
+});

@@ -24,6 +24,7 @@
  * since their latency does not reflect the load.
  */
 
+import { assert } from '../../../core/errors.ts';
 import { AdmissionLimit } from '../../../core/latency/admission-limit.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import type { CancelTimer, Clock } from '../../../ports/clock.ts';
@@ -179,6 +180,10 @@ export class AdmissionGate {
     readonly waitMsMax: number;
   }): Promise<Admission> {
     if (this.#isStopping) return refuseImmediately('stopping');
+    assert(
+      this.#inFlightCount >= this.#effectiveLimit,
+      'no request may wait while the node is below its limit',
+    );
     if (this.queueLength >= replicaLimits.admissionQueueMax) {
       this.#observer.count('admission.refused.full');
       return refuseImmediately('full');
@@ -199,6 +204,7 @@ export class AdmissionGate {
 
   /** Call when a request finishes. `reflectsLoad` is true if the request's latency reflects the load. */
   leave(startedAtMs: number, reflectsLoad: boolean): void {
+    assert(this.#inFlightCount > 0, 'only an admitted request can leave');
     this.#inFlightCount--;
     if (reflectsLoad) this.#servedCount++;
     const isSampled = startedAtMs !== notSampled;
@@ -244,7 +250,8 @@ export class AdmissionGate {
       const waiter = this.#isLifo(nowMs) ? this.#dequeueNewest() : this.#dequeueOldest();
       if (waiter === undefined) return;
       if (this.#keepOrRefuse(waiter, nowMs)) {
-        this.tryEnter();
+        const hasEntered = this.tryEnter();
+        assert(hasEntered, 'no request may start while the node is at its limit');
         waiter.resolve({ kind: 'admitted', waitedMs: nowMs - waiter.queuedAtMs });
       }
     }

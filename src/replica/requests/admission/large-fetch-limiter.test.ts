@@ -28,3 +28,9 @@ test('a long queue of fetches that end as soon as they start does not overflow t
   limiter.release(bytes);
   assert.equal(startCount, 10_000);
 });
+
+test('releasing more bytes than are in flight is a bug', () => {
+  const limiter = new LargeFetchLimiter();
+  limiter.acquire(100, () => limiter.release(100));
+  assert.throws(() => limiter.release(100), /more bytes than are in flight/);
+});

@@ -3,6 +3,7 @@
  * concurrent reads of large values would time out. They wait here instead, and their timeouts start when they are admitted.
  */
 
+import { assert } from '../../../core/errors.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 
 export class LargeFetchLimiter {
@@ -16,6 +17,7 @@ export class LargeFetchLimiter {
   }
 
   release(bytes: number): void {
+    assert(bytes <= this.#bytesInFlight, 'a fetch must not release more bytes than are in flight');
     this.#bytesInFlight -= bytes;
     this.#startNext();
   }

@@ -6,6 +6,7 @@
  * They may wait longer than other requests, but the wait is short compared with the time to upload their values.
  */
 
+import { assert } from '../../../core/errors.ts';
 import { limits } from '../../../core/limits.ts';
 import { replicaLimits } from '../../replica-limits.ts';
 import type { Clock } from '../../../ports/clock.ts';
@@ -57,8 +58,14 @@ export class LargeWriteLimiter {
   }
 
   release(write: WriteRequest): void {
-    this.#bytesInFlight -= this.#inFlight.get(write) ?? 0;
+    const bytes = this.#inFlight.get(write);
+    assert(bytes !== undefined, 'only a large write in flight can be released');
+    this.#bytesInFlight -= bytes;
     this.#inFlight.delete(write);
+    assert(
+      this.#inFlight.size > 0 || this.#bytesInFlight === 0,
+      'without large writes, none of their bytes may be in flight',
+    );
     this.#startNext();
   }
 

@@ -139,6 +139,8 @@ class CoordinatedWrites implements OpenBatch {
     const ageMs = timestampAgeMs + clock.monotonicNow() - this.#startMs;
     const awaitsLateReply =
       hint === undefined && run.end - run.start <= replicaLimits.lateReplyRecordBytesMax;
+    // A write that waits for an earlier write's round can need safety hints after its last RPC, if its key's mode has changed meanwhile.
+    if (this.#inFlightCount === 0) this.#nodeContext.inFlightWrites.begin(this.#oldestTimestampMs);
     this.#inFlightCount += nodeIds.length;
     sendRecords(this.#nodeContext, {
       run:
@@ -315,6 +317,7 @@ class CoordinatedWrites implements OpenBatch {
   }
 
   #markAnswered(write: Write): void {
+    assert(write.state !== 'answered', 'a write must be answered only once');
     write.state = 'answered';
     if (--this.#unansweredCount > 0) return;
     this.#cancelDeadline?.();

@@ -158,3 +158,9 @@ test('a pending owner that stores a version does not count for a former owner', 
   tally.recordAck(c, fingerprint(5));
   assert.equal(tally.upToDateCount, 2);
 });
+
+test('a write-back before R replies is a bug', () => {
+  const tally = tallyOf();
+  tally.add({ from: a, isAuthoritative: true, fingerprint: fingerprint(9) });
+  assert.throws(() => tally.startWriteBack(fingerprint(9)), /wait for R replies/);
+});

@@ -137,6 +137,7 @@ export class ReadTally {
 
   /** Expects a reply from each replica that lacks the newest version, `version`. Fallbacks get no write-back. */
   startWriteBack(version: VersionFingerprint): WriteBack {
+    assert(this.hasQuorum, 'a write-back must wait for R replies');
     const pendingIds = new Set(
       this.staleReplicas().filter((node) => this.#replicaSet.replicaIds.includes(node)),
     );

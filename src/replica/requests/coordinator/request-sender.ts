@@ -18,6 +18,7 @@
  * The request then has no effect here, and is passed to the group.
  */
 
+import { assert } from '../../../core/errors.ts';
 import { modeOf } from '../../../core/consensus/key-mode.ts';
 import type { ReplicaSet } from '../../../core/ring/quorum.ts';
 import { compareDots, type Dot } from '../../../core/record/dot.ts';
@@ -58,6 +59,7 @@ export type OnRequestDone<Request, Outcome> = (request: Request, outcome: Outcom
 /** Consecutive timestamps, minted when writes arrived that could not be sent yet. */
 interface ArrivalTimestamps {
   readonly first: HlcTime;
+  readonly count: number;
   /** In monotonic time. */
   readonly mintedAtMs: number;
   usedCount: number;
@@ -183,7 +185,7 @@ export class RequestSender {
     const tokens = writes.map(({ token }) => token).filter((token) => !replica.hasConsensusVersion(token));
     for (const token of tokens) this.#writeOrder.begin(token);
     return (remaining, waitedMs, timestamps) => {
-      const arrival = first && { first, mintedAtMs, usedCount: 0 };
+      const arrival = first && { first, count: writes.length, mintedAtMs, usedCount: 0 };
       this.sendWrites(remaining, waitedMs, onDone, timestamps === 'arrival' ? arrival : undefined);
       for (const token of tokens) this.#writeOrder.end(token);
     };
@@ -421,6 +423,10 @@ export class RequestSender {
     if (arrival !== undefined) {
       const counter = arrival.first.counter + arrival.usedCount;
       arrival.usedCount += writes.length;
+      assert(
+        arrival.usedCount <= arrival.count,
+        'held writes must use only the timestamps that were minted for them',
+      );
       return { wallMs: arrival.first.wallMs, counter, actor: this.#actor };
     }
     const time = nodeClock.mint(writes.length);

@@ -10,6 +10,7 @@
  * Writes are also restamped if the regions change meanwhile. A timestamp from before a failover would lose to the former home's writes.
  */
 
+import { assert } from '../../../core/errors.ts';
 import { stalledDiskRefusal } from '../../master/disk-watchdog.ts';
 import type { NodeContext } from '../../node-context.ts';
 import type { StallDetector } from '../admission/stall-detector.ts';
@@ -76,6 +77,9 @@ export class TimestampQueue {
   #tail: Promise<void> | undefined;
   /** How many batches have been sent with new timestamps. */
   #restampCount = 0;
+  /** How many batches have been held, and how many of them have left. */
+  #heldCount = 0;
+  #releasedCount = 0;
 
   constructor({ clock, config, nodeClock, homes }: NodeContext, stallDetector: StallDetector) {
     this.#nodeContext = { clock, config, nodeClock };
@@ -94,7 +98,10 @@ export class TimestampQueue {
     const stallCount = this.#stallDetector.pollStallCount();
     const stampedAtMs = this.#nodeContext.clock.monotonicNow();
     const stamped = { ...held, stallCount, stampedAtMs, send: held.stamp() };
+    const position = this.#heldCount++;
     const tail = (this.#tail = this.#release(stamped, reservation, this.#tail).then(() => {
+      assert(position === this.#releasedCount, 'held writes must leave in the order of their timestamps');
+      this.#releasedCount++;
       if (this.#tail === tail) this.#tail = undefined;
     }));
   }

@@ -10,6 +10,7 @@ import {
   withSimCluster,
   type SimHarness,
 } from '../../../../test/support/replica/sim-harness.ts';
+import { jointReplicaSet } from '../../../core/ring/quorum.ts';
 import { createWrite } from '../api/client-request.ts';
 import type { WriteOutcome } from '../api/request-outcomes.ts';
 import { WriteOrder } from './write-order.ts';
@@ -133,4 +134,16 @@ test('a write starts no round once hints have acknowledged a later write of its 
   assert.equal(order.precedesHintedWrite({ ...token, high: 3 }, earlier), false);
   order.end(token);
   assert.equal(order.precedesHintedWrite(token, earlier), false);
+});
+
+test('ending a write or closing a batch twice is a bug', () => {
+  const order = new WriteOrder();
+  const token = { high: 1, low: 2 };
+  const batch = { replicaSet: jointReplicaSet([]), completeWritesOf: () => undefined };
+  order.begin(token);
+  order.openBatch(batch);
+  order.end(token);
+  order.closeBatch(batch);
+  assert.throws(() => order.end(token), /only a write in flight/);
+  assert.throws(() => order.closeBatch(batch), /must be open/);
 });

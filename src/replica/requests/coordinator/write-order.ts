@@ -13,6 +13,7 @@
  * Keys are tracked in a fixed-size table, indexed by the low bits of their tokens. A collision only delays a write.
  */
 
+import { assert } from '../../../core/errors.ts';
 import { compareDots, type Dot } from '../../../core/record/dot.ts';
 import type { ReplicaSet } from '../../../core/ring/quorum.ts';
 import { compareTokens, type Token } from '../../../core/ring/token.ts';
@@ -55,7 +56,8 @@ export class WriteOrder {
 
   end(token: Token): void {
     const slot = slotOf(token);
-    const remaining = (this.#inFlightCounts[slot] ?? 1) - 1;
+    const remaining = (this.#inFlightCounts[slot] ?? 0) - 1;
+    assert(remaining >= 0, 'only a write in flight can end');
     this.#inFlightCounts[slot] = remaining;
     if (remaining > 0) return;
     if (this.#keysBySlot.size > 0) this.#keysBySlot.delete(slot);
@@ -70,13 +72,13 @@ export class WriteOrder {
   }
 
   closeBatch(batch: OpenBatch): void {
-    this.#batches.splice(this.#batches.indexOf(batch), 1);
+    this.#batches.splice(this.#indexOf(batch), 1);
   }
 
   /** Passes to Paxos the unanswered writes of a key that were sent before `batch`, which must be open. */
   completeEarlierWrites(batch: OpenBatch, token: Token): void {
     if (this.#inFlightCounts[slotOf(token)] === 1) return;
-    for (const earlier of this.#batches.slice(0, this.#batches.indexOf(batch)))
+    for (const earlier of this.#batches.slice(0, this.#indexOf(batch)))
       if (earlier.replicaSet === batch.replicaSet) earlier.completeWritesOf(token);
   }
 
@@ -114,6 +116,12 @@ export class WriteOrder {
     }
     if (!isAfter(key.hintedDot, dot)) key.hintedDot = dot;
     return 'acknowledge';
+  }
+
+  #indexOf(batch: OpenBatch): number {
+    const index = this.#batches.indexOf(batch);
+    assert(index >= 0, 'the batch must be open');
+    return index;
   }
 
   #findKey(token: Token): KeyOrder | undefined {

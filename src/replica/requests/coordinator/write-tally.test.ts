@@ -114,3 +114,8 @@ for (const [title, events, coordinator, hints, options] of plans) {
 
 test('a reply that was not expected is a bug', () =>
   assert.throws(() => tallyAfter('a+ b+ c+ xc+'), /outstanding/));
+
+test('safety hints for a write without W copies, or for a second time, are a bug', () => {
+  for (const events of ['a+ a*', 'a+ xc? c- xc+ a* a*'])
+    assert.throws(() => tallyAfter(events), /planned once/);
+});

@@ -130,6 +130,10 @@ export class WriteTally {
    * the hint is replayed as soon as a quorum is reachable.
    */
   planSafetyHints(coordinatorId: NodeId): readonly Omit<WriteTarget, 'weight'>[] {
+    assert(
+      this.hasW && !this.#hasPlannedSafetyHints,
+      'safety hints are planned once, for a write with W copies',
+    );
     this.#hasPlannedSafetyHints = true;
     const [firstReplicaId] = this.#replicaIds;
     if (firstReplicaId === undefined) return none;
