@@ -357,4 +357,12 @@ export const consensusMutations: readonly Mutation[] = [
     replace: '',
     tests: [reservedBallots],
   },
+  {
+    name: 'prepare-reads-liveness-once',
+    guarantee: 'a prepare gets a result from every replica, also from one that is just going down',
+    file: 'src/replica/consensus/paxos-phases.ts',
+    find: 'else if (replicaId !== config.id) peers.push(replicaId);',
+    replace: 'else if (replicaId !== config.id && isUp(replicaId)) peers.push(replicaId);',
+    tests: ['src/replica/consensus/paxos-phases.test.ts'],
+  },
 ];

@@ -213,3 +213,18 @@ test('a fast-path accept for a moving partition is a bug', () => {
   const request = { record, pages: [], replicaSet, onResult: () => undefined };
   assert.throws(() => phases.accept(request, 'change'), /two replicas must be a prepare quorum/);
 });
+
+test('a prepare ends even if a replica goes down while the prepare is being sent', async () => {
+  const clock = new ManualClock();
+  const call: RemoteCalls['call'] = (peers, _, __, onResult) => {
+    for (const peer of peers) onResult(peer, { kind: 'timeout' });
+  };
+  // Liveness depends on the time, so each replica is up only at the first look.
+  const seen = new Set<NodeId>();
+  const isUp = (id: NodeId): boolean => !seen.has(id) && seen.add(id).has(id);
+  const nodeContext = { ...createProposerContext(clock, call), isUp };
+  const phases = new PaxosPhases(nodeContext, () => Promise.resolve(undefined));
+  const preparing = phases.prepare(record, jointReplicaSet(replicaIds));
+  clock.advance(1);
+  assert.equal(await Promise.race([preparing, setImmediate('still waiting')]), undefined);
+});

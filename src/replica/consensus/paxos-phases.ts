@@ -321,8 +321,12 @@ export class PaxosPhases {
         else this.#onPromise(replicaId, prepare, reply, index);
       }
     };
-    for (const replicaId of replicaIds) if (!isUp(replicaId)) onResult(replicaId, unreachable);
-    const peers = replicaIds.filter((replicaId) => replicaId !== config.id && isUp(replicaId));
+    // `isUp` reads the clock. If it were asked twice, a replica could be neither called nor reported as unreachable.
+    const peers: NodeId[] = [];
+    for (const replicaId of replicaIds) {
+      if (!isUp(replicaId)) onResult(replicaId, unreachable);
+      else if (replicaId !== config.id) peers.push(replicaId);
+    }
     if (peers.length > 0) rpc.call(peers, { kind: 'claim', timeoutMs, run }, timeoutMs, onResult);
     if (!replicaIds.includes(config.id)) return;
     const onLocalReply = (reply: PromiseReply): void =>
