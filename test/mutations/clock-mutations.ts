@@ -342,9 +342,17 @@ export const clockMutations: readonly Mutation[] = [
     name: 'wake-retry-reads-time-again',
     guarantee: 'a retry after a freeze does not reuse the expiry time of its first round (B6)',
     file: 'src/replica/consensus/decide.ts',
-    find: 'nodeContext.nodeClock.freezeDetector.freezeCount',
+    find: 'nodeContext.nodeClock.jumpCount',
     replace: '0',
     tests: ['src/replica/peers/clock/majority-clock.test.ts'],
+  },
+  {
+    name: 'jump-retry-reads-time-again',
+    guarantee: 'a retry after a jump of most clocks does not reuse the expiry time of its first round',
+    file: 'src/replica/peers/clock/node-clock.ts',
+    find: 'if (this.#exceedsSkew(this.wallNow, clusterMs)) this.jumpCount++;',
+    replace: '',
+    tests: ofLeases,
   },
   {
     name: 'wake-late-ping-keeps-baseline',

@@ -209,6 +209,26 @@ test('a lease whose node detects a freeze between two rounds gets a new expiry t
     assert.equal(await ask(3, 'SET lock second NX PX 5000'), null);
   }));
 
+test('a lease whose node learns between two rounds that most clocks have jumped gets a new expiry time [slow]', async () => {
+  // The order of the held messages decides whether n1 takes the jump for a freeze. In about a quarter of the runs, it does not.
+  for (let seed = 1; seed <= 20; seed++) {
+    await withCluster([0, 0, 0], { seed }, async ({ world, cluster, machine }, ask) => {
+      await ask(1, 'INCR key');
+      for (const number of [2, 3]) {
+        cluster.network.block(id(number), id(1), 'hold');
+        machine(number).hardware.jump(60_000);
+      }
+      await world.sleep(0.6 * second);
+      await ask(2, 'INCR key');
+      const reply = ask(1, 'SET lock first NX PX 5000');
+      await world.sleep(20_000);
+      cluster.network.heal();
+      assert.equal(await reply, 'OK');
+      assert.equal(await ask(3, 'SET lock second NX PX 5000'), null);
+    });
+  }
+});
+
 test('old readings of a clock that has since been set back do not expire a lease', () =>
   withCluster([400, 400, 0], {}, async (harness, ask) => {
     harness.cluster.network.partition([id(1)], [id(2)]);

@@ -238,3 +238,20 @@ test('a timestamp that is minted while the node stops is also below the bound of
   await stopping;
   assert.equal(saved.at(-1), (last?.wallMs ?? 0) + 1);
 });
+
+test('the reading that moves the cluster time far ahead counts as one jump', () => {
+  const clock = new ManualClock();
+  const { node } = nodeClock(clock, 0, 3);
+  const readings = [
+    ['n2', 0],
+    ['n3', 400],
+    ['n2', 60_000],
+    ['n3', 60_000],
+    ['n2', 60_000],
+  ] as const;
+  const jumpCounts = readings.map(([peer, aheadMs]) => {
+    node.recordPeerTime(peer as NodeId, clock.wallNow() + aheadMs, clock.monotonicNow());
+    return node.jumpCount;
+  });
+  assert.deepEqual(jumpCounts, [0, 0, 0, 1, 1]);
+});

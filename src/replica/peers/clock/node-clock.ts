@@ -89,6 +89,11 @@ export interface NodeClockOptions extends Partial<Pick<Timing, 'heartbeatMs' | '
 
 export class NodeClock {
   readonly freezeDetector: FreezeDetector;
+  /**
+   * How often this node has learnt that its time was far behind: by a freeze, or by a peer's reading that moved the cluster time forwards.
+   * An expiry that was computed before must not be used afterwards. Only this class changes it.
+   */
+  jumpCount = 0;
   readonly #clock: Clock;
   readonly #observer: Observer | undefined;
   readonly #hybridClock: HybridLogicalClock;
@@ -144,6 +149,7 @@ export class NodeClock {
     this.#majorityClock = new MajorityClock({ ...defaultTiming, ...options });
     this.freezeDetector = new FreezeDetector(options.clockSkewMsMax);
     this.freezeDetector.subscribe(() => this.#majorityClock.forgetReadings());
+    this.freezeDetector.subscribe(() => this.jumpCount++);
   }
 
   /** Applies the members, partition owners and compatibility level of a new cluster record. */
@@ -420,6 +426,7 @@ export class NodeClock {
       peer,
       this.#memberClocks.recordReading(peer, wallMs, { sentAtMs, nowMs }),
     );
+    if (this.#exceedsSkew(this.wallNow, clusterMs)) this.jumpCount++;
   }
 
   /** True if this node's clock is too far ahead of the other members, so `mint` would fail. */
