@@ -127,7 +127,7 @@ export function isError(thrown: unknown): thrown is Error {
 
 /** Checks an internal invariant. Do not use it to validate input, messages or disk contents, which have their own error codes. */
 export function assert(condition: boolean, message: string): asserts condition {
-  if (!condition) throw new StoreError('INTERNAL', `assertion failed: ${message}`);
+  if (!condition) failAssertion(message);
 }
 
 /**
@@ -135,5 +135,30 @@ export function assert(condition: boolean, message: string): asserts condition {
  * a wrong index into wrong data.
  */
 export function outOfRange(): never {
-  throw new StoreError('INTERNAL', 'assertion failed: an array index is out of range');
+  failAssertion('an array index is out of range');
+}
+
+let assertionListener: ((error: StoreError) => void) | undefined;
+
+/**
+ * Tells `listener` of each assertion that fails while `body` runs, even if the error is then caught. A node catches errors in many places,
+ * to refuse a request or to retry a background task.
+ */
+export function withAssertionListener<Result>(
+  listener: (error: StoreError) => void,
+  body: () => Result,
+): Result {
+  const previous = assertionListener;
+  assertionListener = listener;
+  try {
+    return body();
+  } finally {
+    assertionListener = previous;
+  }
+}
+
+function failAssertion(message: string): never {
+  const error = new StoreError('INTERNAL', `assertion failed: ${message}`);
+  assertionListener?.(error);
+  throw error;
 }

@@ -407,4 +407,12 @@ export const replicaMutations: readonly Mutation[] = [
     replace: "return 'fail';",
     tests: ['src/replica/requests/coordinator/coordinate-read.test.ts'],
   },
+  {
+    name: 'caught-assertion-fails-the-run',
+    guarantee: 'a failed assertion fails a simulation, even if the node catches the error',
+    file: 'src/core/errors.ts',
+    find: 'assertionListener?.(error);',
+    replace: '',
+    tests: ['src/sim/kernel/simulation.test.ts'],
+  },
 ];

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { assert as assertInvariant } from '../../core/errors.ts';
 import { inMacrotask } from './drain.ts';
 import { runWorld } from './simulation.ts';
 
@@ -39,6 +40,16 @@ describe('simulate', () => {
       }),
     );
     await assert.rejects(run, /unhandled promise rejection: forgotten/);
+  });
+
+  test('a failed assertion aborts the run, even if its error is caught', async () => {
+    const run = inMacrotask(() =>
+      runWorld({ seed: 1 }, async (world) => {
+        assert.throws(() => assertInvariant(false, 'the invariant must hold'));
+        await world.sleep(1_000);
+      }),
+    );
+    await assert.rejects(run, /assertion failed: the invariant must hold/);
   });
 
   test('the real clock is unavailable during a run, and restored afterwards', async () => {

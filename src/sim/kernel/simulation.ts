@@ -5,7 +5,7 @@
  * deadlocked, and the run fails with an error. Call `runWorld` from a macrotask (`inMacrotask`).
  */
 
-import { errorMessageOf, StoreError } from '../../core/errors.ts';
+import { errorMessageOf, StoreError, withAssertionListener } from '../../core/errors.ts';
 import { withDeterminismGuard } from './determinism-guard.ts';
 import { findWorkingDrain, withRejectionHandler } from './drain.ts';
 import type { ReportViolation } from '../checkers/violation.ts';
@@ -24,7 +24,7 @@ export interface SimulationResult<Result> {
   readonly events: number;
 }
 
-/** Runs the flow `body` under virtual time. Throws if `body` rejects, or if any promise rejection is unhandled. */
+/** Runs the flow `body` under virtual time. Throws if `body` rejects, a promise rejection is unhandled, or an assertion fails anywhere. */
 export function runWorld<Result>(
   options: {
     readonly seed: number;
@@ -42,36 +42,39 @@ export function runWorld<Result>(
   const { scheduler } = world;
   const deadlineMicros = virtualMicrosMax + (options.sleepMicrosMax ?? 0);
   const unhandledRejections: unknown[] = [];
+  const failedAssertions: StoreError[] = [];
   // Holds the outcome of the flow; empty until the flow has settled.
   const outcomes: (
     | { readonly ok: true; readonly result: Result }
     | { readonly ok: false; readonly error: unknown }
   )[] = [];
-  withDeterminismGuard(() =>
-    withRejectionHandler(
-      (reason) => unhandledRejections.push(reason),
-      () => {
-        body(world).then(
-          (result) => outcomes.push({ ok: true, result }),
-          (error: unknown) => outcomes.push({ ok: false, error }),
-        );
-        const isDone = (): boolean => outcomes.length > 0 || unhandledRejections.length > 0;
-        const shouldPause = (): boolean => isDone() || world.hasWaiters;
-        for (;;) {
-          const stopReason = scheduler.run({ until: shouldPause, deadlineMicros });
-          if (stopReason !== 'done') {
-            const rule =
-              'A run must finish within an hour of virtual time. It may await only simulated events, not real I/O or a promise ' +
-              'that never settles';
-            const summary = `the simulation is stuck at ${scheduler.nowMicros} µs (scheduler result: ${stopReason})`;
-            throw new StoreError('INTERNAL', `${summary}. ${rule}`);
-          }
-          if (isDone()) break;
-          world.resumeNextWaiter();
-        }
-      },
-    ),
+  const run = (): void => {
+    body(world).then(
+      (result) => outcomes.push({ ok: true, result }),
+      (error: unknown) => outcomes.push({ ok: false, error }),
+    );
+    const isDone = (): boolean =>
+      outcomes.length > 0 || unhandledRejections.length > 0 || failedAssertions.length > 0;
+    const shouldPause = (): boolean => isDone() || world.hasWaiters;
+    for (;;) {
+      const stopReason = scheduler.run({ until: shouldPause, deadlineMicros });
+      if (stopReason !== 'done') {
+        const rule =
+          'A run must finish within an hour of virtual time. It may await only simulated events, not real I/O or a promise ' +
+          'that never settles';
+        const summary = `the simulation is stuck at ${scheduler.nowMicros} µs (scheduler result: ${stopReason})`;
+        throw new StoreError('INTERNAL', `${summary}. ${rule}`);
+      }
+      if (isDone()) break;
+      world.resumeNextWaiter();
+    }
+  };
+  const onRejection = (reason: unknown): void => void unhandledRejections.push(reason);
+  withAssertionListener(
+    (error) => failedAssertions.push(error),
+    () => withDeterminismGuard(() => withRejectionHandler(onRejection, run)),
   );
+  if (failedAssertions[0] !== undefined) throw failedAssertions[0];
   if (unhandledRejections.length > 0) {
     const message = `unhandled promise rejection: ${errorMessageOf(unhandledRejections[0])}`;
     throw new StoreError('INTERNAL', message, { cause: unhandledRejections[0] });
