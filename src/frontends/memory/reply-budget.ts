@@ -9,6 +9,7 @@
  *   ones. Memory that cannot be refused, such as small replies and pub/sub messages, is counted here too.
  */
 
+import { assert } from '../../core/errors.ts';
 import { clientLimits } from '../client-limits.ts';
 import { processEventLoop, type EventLoop } from '../operations/event-loop.ts';
 import { readProcessMemory, type ProcessMemory } from './process-memory.ts';
@@ -115,6 +116,11 @@ export class ReplyBudget {
   adjust(mainBytes: number, spareBytes: number): void {
     this.#mainBytes += mainBytes;
     this.#spareBytes += spareBytes;
+    // Sizes can be fractions, whose sums are rounded.
+    assert(
+      this.#mainBytes > -1 && this.#spareBytes > -1,
+      'a pool must not get back more than was taken from it',
+    );
     if (mainBytes < 0) this.#grantWaiters();
   }
 

@@ -7,7 +7,7 @@
  */
 
 import type { RequestTimeline } from '../../core/latency/request-timeline.ts';
-import { StoreError } from '../../core/errors.ts';
+import { assert, StoreError } from '../../core/errors.ts';
 import { formatExactSize } from '../../core/text/format-size.ts';
 import type { CancelTimer } from '../../ports/clock.ts';
 import type { BudgetWaiter, ReplyBudget } from './reply-budget.ts';
@@ -53,6 +53,7 @@ export class ReplyAccount {
     if (this.isClosed) return;
     this.mainBytes += mainBytes;
     this.spareBytes += spareBytes;
+    assert(this.mainBytes > -1 && this.spareBytes > -1, 'a connection must not return more than it holds');
     this.budget.adjust(mainBytes, spareBytes);
   }
 

@@ -15,7 +15,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { RequestTimeline } from '../../../core/latency/request-timeline.ts';
 import { freeBytes } from '../../../core/bytes/byte-pool.ts';
-import { StoreError } from '../../../core/errors.ts';
+import { assert, StoreError } from '../../../core/errors.ts';
 import { formatExactSize } from '../../../core/text/format-size.ts';
 import type { BodyLimits, FrontendLoad } from '../kv/key-request-context.ts';
 
@@ -99,6 +99,7 @@ export class BodyReader implements PendingBody {
   /** Releases the body's share of the memory budget. */
   release(): void {
     this.#load.bodyBytes -= this.#buffer.length;
+    assert(this.#load.bodyBytes >= 0, 'a body must not return more than it has reserved');
     this.#buffer = noBytes;
   }
 

@@ -6,7 +6,7 @@
  * heap limit.
  */
 
-import { StoreError } from '../../../core/errors.ts';
+import { assert, StoreError } from '../../../core/errors.ts';
 import { formatExactSize } from '../../../core/text/format-size.ts';
 import { heapLimitBytes } from '../../memory/process-memory.ts';
 
@@ -62,6 +62,7 @@ export class HeapBudget {
     return () => {
       this.#usedBytes -= reservedBytes;
       reservedBytes = 0;
+      assert(this.#usedBytes > -1, 'a request must not return more heap than it has reserved');
     };
   }
 }

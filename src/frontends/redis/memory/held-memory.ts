@@ -9,7 +9,7 @@
  * What a run overwrites or removes again stops counting. Of a large stored collection, only the changed pages count.
  */
 
-import { StoreError } from '../../../core/errors.ts';
+import { assert, StoreError } from '../../../core/errors.ts';
 import { formatExactSize } from '../../../core/text/format-size.ts';
 import { heapLimitBytes } from '../../memory/process-memory.ts';
 
@@ -106,7 +106,10 @@ export class HeldMemory {
 
   /** Drops the charges of a run that is discarded. */
   reset(): void {
-    if (this.#reservedBytes > 0) heldBudget.reservedBytes -= this.#reservedBytes;
+    if (this.#reservedBytes > 0) {
+      heldBudget.reservedBytes -= this.#reservedBytes;
+      assert(heldBudget.reservedBytes > -1, 'an operation must not return more than it has reserved');
+    }
     this.#bytes = this.#reservedBytes = this.transactionKeyCount = 0;
     this.#holderCounts = undefined;
   }
