@@ -135,7 +135,8 @@ export class PaxosPhases {
     let cutoffMs = 0;
     return new Promise((resolve) => {
       const onReply = (replicaId: NodeId, promise: PrepareResult | undefined, refusal?: Refusal): void => {
-        assert(pendingReplicas.delete(replicaId), 'each acceptor must reply only once to a prepare');
+        const wasPending = pendingReplicas.delete(replicaId);
+        assert(wasPending, 'each acceptor must reply only once to a prepare');
         firstRefusal ??= refusal;
         if (firstRefusal !== undefined)
           clock.startTimer(computeRefusalGraceMs(this.nodeContext, pendingReplicas, firstRefusal), () =>

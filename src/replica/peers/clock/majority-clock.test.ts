@@ -229,6 +229,24 @@ test('a lease whose node learns between two rounds that most clocks have jumped 
   }
 });
 
+test("a lease gets a new expiry time if its node's own clock completes the majority that has jumped", () =>
+  withCluster([0, 0, 0], {}, async ({ world, cluster, machine }, ask) => {
+    await ask(1, 'INCR key');
+    machine(2).hardware.jump(60_000);
+    await world.sleep(2 * second);
+    for (const number of [2, 3]) cluster.network.block(id(number), id(1), 'hold');
+    machine(3).hardware.jump(60_000);
+    await world.sleep(0.6 * second);
+    await ask(2, 'INCR key');
+    const reply = ask(1, 'SET lock first NX PX 5000');
+    await world.sleep(10_000);
+    machine(1).hardware.jump(60_000);
+    await world.sleep(10_000);
+    cluster.network.heal();
+    assert.equal(await reply, 'OK');
+    assert.equal(await ask(3, 'SET lock second NX PX 5000'), null);
+  }));
+
 test('old readings of a clock that has since been set back do not expire a lease', () =>
   withCluster([400, 400, 0], {}, async (harness, ask) => {
     harness.cluster.network.partition([id(1)], [id(2)]);

@@ -251,7 +251,7 @@ test('the reading that moves the cluster time far ahead counts as one jump', () 
   ] as const;
   const jumpCounts = readings.map(([peer, aheadMs]) => {
     node.recordPeerTime(peer as NodeId, clock.wallNow() + aheadMs, clock.monotonicNow());
-    return node.jumpCount;
+    return node.countJumps();
   });
   assert.deepEqual(jumpCounts, [0, 0, 0, 1, 1]);
 });

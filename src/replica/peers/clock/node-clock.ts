@@ -89,14 +89,12 @@ export interface NodeClockOptions extends Partial<Pick<Timing, 'heartbeatMs' | '
 
 export class NodeClock {
   readonly freezeDetector: FreezeDetector;
-  /**
-   * How often this node has learnt that its time was far behind: by a freeze, or by a peer's reading that moved the cluster time forwards.
-   * An expiry that was computed before must not be used afterwards. Only this class changes it.
-   */
-  jumpCount = 0;
   readonly #clock: Clock;
   readonly #observer: Observer | undefined;
   readonly #hybridClock: HybridLogicalClock;
+  #jumpCount = 0;
+  /** The cluster time minus the monotonic time, as of the last `countJumps`. */
+  #lastOffsetMs = Infinity;
   readonly #memberClocks: MemberClocks;
   readonly #majorityClock: MajorityClock;
   readonly #clockSkewMsMax: number;
@@ -149,7 +147,7 @@ export class NodeClock {
     this.#majorityClock = new MajorityClock({ ...defaultTiming, ...options });
     this.freezeDetector = new FreezeDetector(options.clockSkewMsMax);
     this.freezeDetector.subscribe(() => this.#majorityClock.forgetReadings());
-    this.freezeDetector.subscribe(() => this.jumpCount++);
+    this.freezeDetector.subscribe(() => this.#jumpCount++);
   }
 
   /** Applies the members, partition owners and compatibility level of a new cluster record. */
@@ -208,6 +206,18 @@ export class NodeClock {
 
   get monotonicNow(): number {
     return this.#clock.monotonicNow();
+  }
+
+  /**
+   * Counts how often this node has found its time far behind: after a freeze, or because the cluster time has jumped forwards. An expiry that
+   * was computed at a lower count must not be used.
+   */
+  countJumps(): number {
+    const nowMs = this.#clock.monotonicNow();
+    const offsetMs = this.#memberClocks.clusterTimeMs(this.#clock.wallNow(), nowMs) - nowMs;
+    if (offsetMs > this.#lastOffsetMs + this.#clockSkewMsMax) this.#jumpCount++;
+    this.#lastOffsetMs = offsetMs;
+    return this.#jumpCount;
   }
 
   /** A lower bound on the next timestamp. */
@@ -426,7 +436,6 @@ export class NodeClock {
       peer,
       this.#memberClocks.recordReading(peer, wallMs, { sentAtMs, nowMs }),
     );
-    if (this.#exceedsSkew(this.wallNow, clusterMs)) this.jumpCount++;
   }
 
   /** True if this node's clock is too far ahead of the other members, so `mint` would fail. */
