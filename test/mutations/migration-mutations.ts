@@ -58,8 +58,8 @@ export const migrationMutations: readonly Mutation[] = [
     name: 'migration-full-sync-ends-drain',
     guarantee: 'a follower has not caught up if a full sync has discarded its pending changes',
     file: `${folder}/follower.ts`,
-    find: 'without copying it.\n    return this.#isInitialSyncDone;',
-    replace: 'without copying it.\n    return true;',
+    find: 'return this.#isInitialSyncDone && !hasUnreadChanges;',
+    replace: 'return !hasUnreadChanges;',
     tests: [`${folder}/unwritten-keys.test.ts`],
   },
   {
@@ -101,5 +101,13 @@ export const migrationMutations: readonly Mutation[] = [
     find: '...flushAdvice,',
     replace: '...(plan.flushes.length > 0 ? flushAdvice : []),',
     tests: ['src/cli/output/migration-plan-text.test.ts'],
+  },
+  {
+    name: 'migration-unread-changes',
+    guarantee: 'the follower has not caught up if the server has changes that the lost link did not deliver',
+    file: 'src/tools/redis-migration/follower.ts',
+    find: ' && !hasUnreadChanges;',
+    replace: ';',
+    tests: ['src/tools/redis-migration/unwritten-keys.test.ts'],
   },
 ];
