@@ -147,7 +147,8 @@ export class ReadFanOut {
   }
 
   #send(nodes: readonly NodeId[], kind: ReadKind): void {
-    if (nodes.length === 0) return;
+    // This node's own reply is synchronous, and can end the reads before `start` has sent all its requests.
+    if (nodes.length === 0 || this.#options === abandonedOptions) return;
     const { config, rpc, clock, replica } = this.#nodeContext;
     const { keys, deadlineMs, allowsOmissions } = this.#options;
     const peers = nodes.includes(config.id) ? nodes.filter((node) => node !== config.id) : nodes;
