@@ -44,7 +44,7 @@ test('a batch may repeat the `w` of all its paths, and a function library counts
   const postBatch = (...paths: readonly string[]): Promise<string> =>
     post(`${url}/keys/batch?w=3`, { method: 'PUT', requests: paths.map((path) => ({ path, value: 'v' })) });
   assert.match(await postBatch('/kv/a?w=3', '/kv/b?ttl=5&w=3'), /^200/);
-  assert.match(await postBatch('/kv/a?w=3', '/kv/b'), /^400/);
+  for (const path of ['/kv/b', '/kv/b?w=1']) assert.match(await postBatch('/kv/a?w=3', path), /^400/);
   assert.match(await post(`${url}/redis?w=3`, ['FUNCTION', 'FLUSH']), /^400 .*always writes with/s);
   assert.match(await post(`${url}/redis?w=3`, ['FUNCTION', 'LIST']), /^200/);
 });

@@ -8,8 +8,8 @@ interface RouteDurability {
   readonly node: Pick<NodeApi, 'ring'>;
   /** Whether every write is an atomic update, which waits for an accept quorum even if W is lower. */
   readonly isAtomic?: boolean;
-  /** Whether each write of the request has its own value of a parameter, which it honours. */
-  readonly isOverridden?: (name: string) => boolean;
+  /** Whether each write of the request asks for at least `count` itself, with a parameter that it honours. */
+  readonly isOverridden?: (name: string, count: number) => boolean;
   readonly advice?: string;
 }
 
@@ -26,7 +26,7 @@ export function refuseIgnoredDurability(
   for (const [name, value] of new URLSearchParams(query)) {
     const isW = name.toLowerCase() === 'w';
     if (!isW && name.toLowerCase() !== 'regions') continue;
-    if (isOverridden?.(name) === true) continue;
+    if (isOverridden?.(name, Number(value)) === true) continue;
     const { quorum } = node.ring();
     const w = isAtomic ? quorumSizes(quorum).accept : quorum.w;
     const metCount = isW ? w : 1;

@@ -88,8 +88,8 @@ export function batchRoute(
       if (query !== '' && method === 'PUT')
         refuseIgnoredDurability(query, {
           node,
-          isOverridden: (name) =>
-            requests.every(({ path }) => new URLSearchParams(path.split('?')[1]).has(name)),
+          isOverridden: (name, count) =>
+            requests.every(({ path }) => Number(new URLSearchParams(path.split('?')[1]).get(name)) >= count),
           advice: 'add it to the path of each request',
         });
       // A long poll would hold up the other keys.
