@@ -126,8 +126,8 @@ export const overloadMutations: readonly Mutation[] = [
   {
     name: 'crowded-pipelines-wait',
     guarantee: 'a connection that pipelines starts no second request while many wait',
-    file: 'src/frontends/redis/connection/redis-connection.ts',
-    find: 'if (this.session.node.isSaturated) return false;',
+    file: 'src/frontends/redis/connection/connection-memory.ts',
+    find: 'if (this.#session.node.isSaturated) return false;',
     replace: '',
     tests: ['src/frontends/http/saturated-node.test.ts'],
   },

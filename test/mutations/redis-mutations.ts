@@ -254,8 +254,8 @@ export const redisMutations: readonly Mutation[] = [
   {
     name: 'redis-requests-bound',
     guarantee: 'the total size of the requests of all Redis connections is bounded',
-    file: 'src/frontends/redis/connection/redis-connection.ts',
-    find: 'isChecked && isOverRequestBudget(this.#context, this.session, own)',
+    file: 'src/frontends/redis/connection/connection-memory.ts',
+    find: 'isChecked && isOverRequestBudget(this.#context, this.#session, own)',
     replace: 'false',
     tests: [connections],
   },

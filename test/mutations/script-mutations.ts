@@ -126,7 +126,7 @@ export const scriptMutations: readonly Mutation[] = [
   {
     name: 'queued-memory-is-limited',
     guarantee: 'queued commands do not take the heap of a long transaction',
-    file: 'src/frontends/redis/connection/redis-connection.ts',
+    file: 'src/frontends/redis/connection/connection-memory.ts',
     find: '!fitsHeap || ',
     replace: '',
     tests: ['src/frontends/redis/memory/held-memory.test.ts'],
@@ -134,7 +134,7 @@ export const scriptMutations: readonly Mutation[] = [
   {
     name: 'long-queue-waits',
     guarantee: 'a long transaction is queued only after the earlier requests of its connection',
-    file: 'src/frontends/redis/connection/redis-connection.ts',
+    file: 'src/frontends/redis/connection/connection-memory.ts',
     find: '>= freeQueuedArgumentsMax',
     replace: '< 0',
     tests: ['src/frontends/redis/memory/held-memory.test.ts'],
@@ -142,7 +142,7 @@ export const scriptMutations: readonly Mutation[] = [
   {
     name: 'queued-memory-is-released',
     guarantee: 'the queued commands of a closed connection stop counting',
-    file: 'src/frontends/redis/connection/redis-connection.ts',
+    file: 'src/frontends/redis/connection/connection-memory.ts',
     find: 'this.#queuedMemory.close();',
     replace: '',
     tests: ['src/frontends/redis/memory/held-memory.test.ts'],
