@@ -180,3 +180,22 @@ for (const { clients, depth, valueBytes } of [
       for (let index = 0; index < depth; index++) assert.equal(await client.reply(), '+OK\r\n');
   });
 }
+
+test('in a small container, pipelines of large values wait for their own writes instead of being refused', async (context) => {
+  const limits = computeRedisLimits(mebibyte, smallContainer);
+  const harness = await startRedisHarness(context, {
+    valueBytesMax: mebibyte,
+    limits: { ...limits, headroom: new Headroom(smallContainer, () => 200e6) },
+  });
+  const writes = suspendWrites(harness.node);
+  const clients = await Promise.all(Array.from({ length: 4 }, () => harness.connect()));
+  for (const [id, client] of clients.entries())
+    for (let index = 0; index < 30; index++)
+      client.send(multibulk('SET', `${id}:${index}`, Buffer.alloc(3e5)));
+  await until(() => harness.sockets.every((socket) => socket.isPaused()));
+  for (let index = 0; index < 120; index++) {
+    await until(() => writes.length > index);
+    writes[index]?.complete();
+  }
+  for (const client of clients) assert.deepEqual(await client.replies(30), Array<string>(30).fill('+OK\r\n'));
+});

@@ -7,6 +7,7 @@
 
 import { clientLimits } from '../../client-limits.ts';
 import { ReplyAccount } from '../../memory/reservation.ts';
+import { slackBytes } from '../../memory/write-budgets.ts';
 import { freeQueuedArgumentsMax, QueuedMemory } from '../memory/held-memory.ts';
 import { isOverRequestBudget, weighRequests } from '../redis-limits.ts';
 import type { Session } from '../session.ts';
@@ -16,6 +17,8 @@ import type { PendingQueue } from './pending-queue.ts';
 import type { PendingRequest } from './pending-request.ts';
 
 const { unreservedBytesMax, replySmallBytesPerConnection } = clientLimits;
+/** A full pipeline of ordinary commands takes less than this, so other clients' uploads do not slow it down. */
+const unthrottledBytesMax = 256 * 1024;
 
 export type MemoryVerdict = 'fits' | 'needs login' | 'over budget';
 
@@ -67,7 +70,15 @@ export class ConnectionMemory {
     if (unflushedBytes + expectedBytes > limits.outputBytesMax) return false;
     if (this.#readBytesEstimate > unreservedBytesMax && expectedBytes > this.replyAccount.spareFreeBytes)
       return false;
+    if (runningBytes > unthrottledBytesMax && this.#isCrowded) return false;
     return runningBytes + next.requestBytes <= limits.requestBytesMax;
+  }
+
+  /** Whether pipelines should wait for their own earlier requests, lest the budget refuse one. None ever waits for another client. */
+  get #isCrowded(): boolean {
+    const { requestBytes } = this.#context.stats;
+    const hasOthers = requestBytes - this.#countedRequestBytes > slackBytes;
+    return hasOthers && requestBytes > this.#context.limits.requestBytesTotalMax / 4;
   }
 
   /** Whether a push message may join `unsentBytes` of earlier replies and messages. */
