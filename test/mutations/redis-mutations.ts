@@ -205,7 +205,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-plain-end-checked',
-    guarantee: 'a command takes the fast path only if its arguments have their declared lengths',
+    guarantee: 'a command takes the shortcut only if its arguments have their declared lengths',
     file: 'src/frontends/redis/protocol/plain-command.ts',
     find: 'if (!isLineEnd(chunk, index) || !isLineEnd(chunk, end)) return -1;',
     replace: '',
@@ -213,7 +213,7 @@ export const redisMutations: readonly Mutation[] = [
   },
   {
     name: 'redis-plain-limits',
-    guarantee: 'the fast path for plain commands enforces the limits of the parser',
+    guarantee: 'the shortcut for plain commands enforces the limits of the parser',
     file: 'src/frontends/redis/protocol/plain-command.ts',
     find: 'if (length > argumentBytesMax || this.requestBytes > requestBytesMax) return -1;',
     replace: '',

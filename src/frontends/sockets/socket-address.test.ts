@@ -41,7 +41,7 @@ test('a Redis client is listed and killed by its IPv4 address', async (context) 
   }
 });
 
-test('MONITOR shows an HTTP client with its IPv4 address, on the fast path and off it', async (context) => {
+test('MONITOR shows an HTTP client with its IPv4 address, whichever HTTP parser reads its request', async (context) => {
   const node = new MemoryNode();
   const redis = await startRedisHarness(context, { node });
   const http = await startHarness(context, { node, redis: redis.frontend.gateway });

@@ -26,8 +26,8 @@ function argsOf(plain: PlainCommandReader): string[] {
 }
 
 /**
- * Reads the requests of a stream, on the fast path where possible if `usesPlain`. Returns them with the
- * error that ended the stream and the number read on the fast path.
+ * Reads the requests of a stream, by the shortcut where possible if `usesPlain`. Returns them with the
+ * error that ended the stream and the number read by the shortcut.
  */
 function requestsOf(chunks: readonly Uint8Array[], usesPlain: boolean) {
   const parser = new RequestParser(limits);
@@ -38,7 +38,7 @@ function requestsOf(chunks: readonly Uint8Array[], usesPlain: boolean) {
     if (plain !== undefined) plainCount++;
     const args = plain === undefined ? parser.next()?.map((arg) => arg.toString('latin1')) : argsOf(plain);
     if (args === undefined) return false;
-    // The fast path doesn't keep the case of the command's name.
+    // The shortcut doesn't keep the case of the command's name.
     requests.push({
       args: [args[0]?.toLowerCase() ?? '', ...args.slice(1)],
       requestBytes: parser.lastRequestBytes,
@@ -83,7 +83,7 @@ const streams = fc
     return stream;
   });
 
-test('the fast path reads plain commands exactly as the parser does, however the stream is split [slow]', () => {
+test('the shortcut reads plain commands exactly as the parser does, however the stream is split [slow]', () => {
   let taken = 0;
   fc.assert(
     fc.property(streams, fc.nat(), (stream, cut) => {
@@ -100,7 +100,7 @@ test('the fast path reads plain commands exactly as the parser does, however the
   assert.ok(taken > 1_000, `only ${taken} commands went the short way`);
 });
 
-test('only GET and SET without options take the fast path, in any case', () => {
+test('only GET and SET without options take the shortcut, in any case', () => {
   const isPlain = (...args: readonly string[]): boolean =>
     requestsOf([multibulk(...args)], true).plainCount === 1;
   assert.ok(

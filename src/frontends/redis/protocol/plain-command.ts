@@ -1,11 +1,11 @@
 /**
- * The parser's fast path: recognises `GET key` and `SET key value` in the received bytes, in the form that client libraries send:
+ * A shortcut of the parser: recognises `GET key` and `SET key value` in the received bytes, in the form that client libraries send:
  *
  *   *2 CRLF $3 CRLF GET CRLF $<length> CRLF <key> CRLF
  *   *3 CRLF $3 CRLF SET CRLF $<length> CRLF <key> CRLF $<length> CRLF <value> CRLF
  *
  * These two commands make up most pipelines. Allocating an array of arguments and looking up the command name would cost more than the rest
- * of the frontend's work on such a request. The fast path never rejects a request. Incomplete, oversized or differently encoded requests
+ * of the frontend's work on such a request. The shortcut never rejects a request. Incomplete, oversized or differently encoded requests
  * fall back to the general parser in `request-parser.ts`. Both parsers must read the same key and value from the same bytes.
  */
 

@@ -90,7 +90,7 @@ export class RequestParser {
   }
 
   /**
-   * The fast path: consumes the next request if it is `GET key` or `SET key value`. The result is valid until the next call. For any other
+   * A shortcut: consumes the next request if it is `GET key` or `SET key value`. The result is valid until the next call. For any other
    * request it returns undefined, and the caller must use `next`.
    */
   nextPlain(): PlainCommandReader | undefined {
@@ -253,7 +253,7 @@ export class RequestParser {
   /** Reads the number in a `*` or `$` header line. Returns undefined while the line is incomplete. */
   #readNumber(kind: 'multibulk' | 'bulk', overflowMessage: string): number | undefined {
     const start = this.#offset + 1;
-    // Fast path: the number is short and its line is usually complete, so parse the digits without first searching for the line ending.
+    // The number is short and its line is usually complete, so parse the digits without first searching for the line ending.
     let value = 0;
     let index = start;
     for (; index < this.#chunk.length && index - start < 10; index++) {
