@@ -330,9 +330,9 @@ export const hungDiskMutations: readonly Mutation[] = [
   {
     name: 'step-down-refuses-the-rest',
     guarantee: 'a step-down answers the requests that it has not accepted',
-    file: 'src/frontends/redis/connection/redis-connection.ts',
-    find: 'if (this.#owesRefusals && this.#refusedCount > 0) this.#writeRefusals();',
-    replace: '',
+    file: 'src/frontends/redis/connection/refusals.ts',
+    find: 'this.areOwed && this.#count > 0',
+    replace: 'false',
     tests: ['test/simulation/step-down.test.ts'],
   },
   {

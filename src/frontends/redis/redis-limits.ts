@@ -29,9 +29,11 @@ export interface RedisLimits extends RequestLimits {
   readonly runningBytesWeight: number;
   /** The most that one connection counts, so that the weights never make a small container refuse a lone client. */
   readonly countedBytesMax: number;
+  /** Maximum bytes of input that wait until their clients read, across all connections. */
+  readonly heldInputBytesMax: number;
   /** How long a client may leave its replies unread before it is disconnected. */
   readonly unreadReplyTimeoutMs: number;
-  /** How long a client may pause in the middle of a request before it is disconnected. */
+  /** How long a client may pause in the middle of a request before it is disconnected. It also limits sending without reading, and closing. */
   readonly stallMs: number;
   /** How long the server keeps reading and discarding a rejected client's input before it closes the connection. */
   readonly lingerMs: number;
@@ -62,6 +64,9 @@ export const scriptScanPagesMax = 200;
 /** The memory overhead of each argument, in addition to its length. */
 export const argumentOverheadBytes = 64;
 
+/** A process with no more memory than this holds no input. */
+const processBytesMin = 256 * 2 ** 20;
+
 /** The limits for a node that accepts values of up to `valueBytesMax`. */
 export function computeRedisLimits(
   valueBytesMax: number,
@@ -86,6 +91,8 @@ export function computeRedisLimits(
     queuedBytesWeight: Math.max(1, (fullBudgetWeight * requestBytesTotalMax) / bodyBytesInFlightMax),
     runningBytesWeight: isMemoryScarce(memory) ? 3 : 1,
     countedBytesMax: isMemoryScarce(memory) ? requestBytesTotalMax - slackBytes : Infinity,
+    // A small container has little to spare beside its other budgets.
+    heldInputBytesMax: Math.min(bodyBytesInFlightMax, Math.max(0, memory.totalBytes - processBytesMin) / 8),
     unreadReplyTimeoutMs: clientLimits.clientReadStallMs,
     stallMs: clientLimits.clientStallMs,
     lingerMs: clientLimits.httpLingerMs,

@@ -53,6 +53,12 @@ export class ConnectionMemory {
     );
   }
 
+  /** Whether input may be held. A client whose unread replies take memory for which others wait must not gain time by sending. */
+  get mayHoldInput(): boolean {
+    const { budget, mainBytes } = this.replyAccount;
+    return !this.isUnauthenticated && (mainBytes === 0 || budget.waiterCount === 0);
+  }
+
   /** Whether a request may start now. `unflushedBytes` is the size of the finished replies that wait for the end of the tick. */
   hasRoomFor(next: PendingRequest, unflushedBytes: number): boolean {
     const { limits } = this.#context;
