@@ -1,10 +1,15 @@
-/** Mutations of the lines that keep the order of a connection's requests, and that keep merges safe. */
+/** Mutations of the lines that keep the order of a connection's requests, that keep merges safe, and that limit long pipelines. */
 
 import type { Mutation } from './mutation.ts';
 
 const rules = 'src/frontends/redis/pipeline/order-rules.ts';
 const scheduler = 'src/frontends/redis/pipeline/scheduler.ts';
 const classification = 'src/frontends/redis/pipeline/classify-call.ts';
+const connection = 'src/frontends/redis/connection/redis-connection.ts';
+const heldInput = 'src/frontends/redis/connection/held-input.ts';
+const memory = 'src/frontends/redis/connection/connection-memory.ts';
+const longPipelines = ['test/simulation/long-pipelines.test.ts'];
+const heldInputTests = ['src/frontends/redis/connection/held-input.test.ts'];
 const connections = ['src/frontends/redis/connection/redis-connection.test.ts'];
 const wakeOrder = ['src/frontends/redis/connection/wake-order.test.ts'];
 const scheduling = ['src/frontends/redis/pipeline/scheduler.test.ts'];
@@ -202,5 +207,149 @@ export const pipelineMutations: readonly Mutation[] = [
     find: 'includesToken(earlier.tokens, later.token)',
     replace: 'false',
     tests: wakeOrder,
+  },
+  {
+    name: 'unread-pipeline-is-held',
+    guarantee: 'a client may send a whole pipeline before it reads',
+    file: connection,
+    find: 'isThrottled && !(isHolding && this.#heldInput.hasRoom)',
+    replace: 'isThrottled',
+    tests: longPipelines,
+  },
+  {
+    name: 'held-input-keeps-its-order',
+    guarantee: 'new input never overtakes held input',
+    file: connection,
+    find: 'this.#heldInput.bytes > 0 || (this.#isWriteBlocked',
+    replace: '(this.#isWriteBlocked',
+    tests: longPipelines,
+  },
+  {
+    name: 'held-input-is-limited',
+    guarantee: 'all connections together hold no more input than their budget',
+    file: heldInput,
+    find: 'stats.heldInputBytes < limits.heldInputBytesMax && ',
+    replace: '',
+    tests: longPipelines,
+  },
+  {
+    name: 'held-input-has-a-deadline',
+    guarantee: 'a client that keeps sending and never reads learns that nothing runs',
+    file: heldInput,
+    find: ' && this.#unreadMs < limits.stallMs',
+    replace: '',
+    tests: longPipelines,
+  },
+  {
+    name: 'reading-restarts-the-deadline',
+    guarantee: 'a client that reads now and then may send for any time',
+    file: connection,
+    find: 'this.#heldInput.onRepliesRead();',
+    replace: '',
+    tests: longPipelines,
+  },
+  {
+    name: 'held-input-is-released',
+    guarantee: 'the held input of a closed connection leaves the budget',
+    file: connection,
+    find: 'this.#heldInput.clear();\n    this.#memory.close();',
+    replace: 'this.#memory.close();',
+    tests: longPipelines,
+  },
+  {
+    name: 'half-close-waits-behind-held-input',
+    guarantee: 'a long pipeline that half-closes is not taken for that of a departed client',
+    file: connection,
+    find: 'this.#heldInput.bytes >= hiddenEndBytesMin',
+    replace: 'false',
+    tests: longPipelines,
+  },
+  {
+    name: 'half-close-follows-held-input',
+    guarantee: 'a half-close counts once the held input before it has been parsed',
+    file: connection,
+    find: 'if (this.#heldInput.hasEnded) this.#onEnd();',
+    replace: '',
+    tests: longPipelines,
+  },
+  {
+    name: 'half-close-ends-a-held-pop',
+    guarantee: 'a pop before held input takes nothing for a client that has left',
+    file: connection,
+    find: ' && !this.#isInBlockingCommand;',
+    replace: ';',
+    tests: longPipelines,
+  },
+  {
+    name: 'held-pop-keeps-reading',
+    guarantee: 'a blocked client that has held input is seen to leave',
+    file: connection,
+    find: ' || (this.#heldInput.bytes > 0 && this.#isInBlockingCommand)',
+    replace: '',
+    tests: longPipelines,
+  },
+  {
+    name: 'held-pop-is-refused',
+    guarantee: 'a blocked pop does not keep a refused pipeline from being answered',
+    file: connection,
+    find: 'this.session.waiter?.unblock(pipelineRefusal);',
+    replace: '{}',
+    tests: longPipelines,
+  },
+  {
+    name: 'freed-room-is-used',
+    guarantee: 'a pipeline is not refused if another has made room for it',
+    file: connection,
+    find: 'if (this.#heldInput.hasRoom) this.#updateBackpressure();',
+    replace: 'if (false) this.#updateBackpressure();',
+    tests: longPipelines,
+  },
+  {
+    name: 'refused-pipeline-ends',
+    guarantee: 'a refused client that never stops sending is disconnected',
+    file: connection,
+    find: 'this.#stage < stages.ending && this.destroy()',
+    replace: 'undefined',
+    tests: longPipelines,
+  },
+  {
+    name: 'last-replies-outlast-the-linger',
+    guarantee: 'a closing connection keeps its replies for a client that is still sending',
+    file: connection,
+    find: 'this.#after(limits.stallMs, () => this.destroy());',
+    replace: 'this.#after(limits.lingerMs, () => this.destroy());',
+    tests: longPipelines,
+  },
+  {
+    name: 'held-input-needs-a-login',
+    guarantee: 'a client that has not logged in takes nothing of the budget for held input',
+    file: memory,
+    find: '!this.isUnauthenticated && ',
+    replace: '',
+    tests: heldInputTests,
+  },
+  {
+    name: 'held-input-yields-to-waiters',
+    guarantee: 'a client cannot keep reply memory from others by sending',
+    file: memory,
+    find: '(mainBytes === 0 || budget.waiterCount === 0)',
+    replace: 'true',
+    tests: heldInputTests,
+  },
+  {
+    name: 'large-pipelines-wait-for-themselves',
+    guarantee: 'pipelines of large values wait instead of exceeding the request budget together',
+    file: memory,
+    find: 'if (runningBytes > unthrottledBytesMax && this.#isCrowded) return false;',
+    replace: '',
+    tests: ['src/frontends/redis/connection/connection-memory.test.ts'],
+  },
+  {
+    name: 'closed-connection-returns-its-bytes',
+    guarantee: 'the requests and replies of a closed connection stop counting',
+    file: memory,
+    find: 'this.#count(0, 0);',
+    replace: '',
+    tests: longPipelines,
   },
 ];

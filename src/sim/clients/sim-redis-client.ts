@@ -38,6 +38,26 @@ export class SimRedisClient {
     return this.#isClosed;
   }
 
+  /** Whether a blocking write of the commands so far would still wait for the node to read. */
+  get isSending(): boolean {
+    return !this.#isClosed && (this.#unsent !== '' || this.#socket.isClientSending);
+  }
+
+  /** Leaves all further replies unread, until `resumeReading`. */
+  stopReading(): void {
+    this.#socket.stopClientReading();
+  }
+
+  resumeReading(): void {
+    this.#socket.resumeClientReading();
+  }
+
+  /** Sends an EOF, and keeps waiting for the replies. */
+  halfClose(): void {
+    this.#flush();
+    this.#socket.halfCloseFromClient();
+  }
+
   /** Resolves to the reply as JSON, in which an error is `{ error }`. Never rejects. */
   async call(command: RedisCommand): Promise<unknown> {
     const reply = await this.callRaw(command);

@@ -2,10 +2,13 @@
 
 import { computeReplyLimits, ReplyBudget } from '../../frontends/memory/reply-budget.ts';
 import { createEventLoop } from '../../frontends/operations/event-loop.ts';
-import { computeRedisLimits } from '../../frontends/redis/redis-limits.ts';
+import { heldBudget } from '../../frontends/redis/memory/held-memory.ts';
+import { computeRedisLimits, type RedisLimits } from '../../frontends/redis/redis-limits.ts';
 import { createRedisFrontend, type RedisFrontend } from '../../frontends/redis/redis-server.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
+import { checkMemoryIsReleased, type MemorySample } from '../checkers/memory-is-released.ts';
+import type { Violation } from '../checkers/violation.ts';
 import type { World } from '../kernel/simulation.ts';
 import type { SimNode } from '../sim-node.ts';
 import { ScarceReplyBudget } from './memory-pressure.ts';
@@ -16,6 +19,9 @@ import type { StoreErrorInjector } from './store-error-injector.ts';
 const memory = { heapBytes: 2 ** 32, totalBytes: 2 ** 33 };
 const budgetLimits = computeReplyLimits(memory);
 const valueBytesMax = 1 << 20;
+/** Longer than a request may wait for memory, or a connection may take to close. */
+const releaseTimeoutMicros = 60_000_000;
+const releasePollMicros = 100_000;
 
 export interface SimRedisOptions {
   /** Returns the one-way delay between a client and its node; none by default. */
@@ -25,13 +31,24 @@ export interface SimRedisOptions {
   readonly isMemoryScarce?: boolean | undefined;
   /** The setting `redisUnordered`. */
   readonly unorderedPrefixes?: readonly string[];
+  readonly limits?: Partial<RedisLimits>;
+}
+
+interface SimFrontend {
+  readonly frontend: RedisFrontend;
+  readonly replyBudget: ReplyBudget;
+  readonly argumentBudget: ReplyBudget;
 }
 
 export class SimRedis {
   readonly #world: World;
   readonly #options: SimRedisOptions;
   /** The frontend of each running node. A restarted node gets a new frontend. */
-  readonly #frontends = new WeakMap<NodeApi, RedisFrontend>();
+  readonly #frontends = new WeakMap<NodeApi, SimFrontend>();
+  #frontendCount = 0;
+  #clients: SimRedisClient[] = [];
+  /** All simulated nodes share this budget, also with earlier runs. */
+  readonly #heldBudgetAtStart = { ...heldBudget };
 
   constructor(world: World, options: SimRedisOptions = {}) {
     this.#world = world;
@@ -43,7 +60,49 @@ export class SimRedis {
     if (api === undefined || scope === undefined || clock === undefined) return undefined;
     const { scheduler } = this.#world;
     const { drawDelayMicros = () => 0 } = this.#options;
-    return new SimRedisClient(this.#ensureFrontend(api, clock), { scheduler, scope, clock, drawDelayMicros });
+    const client = new SimRedisClient(this.#ensureFrontend(api, clock), {
+      scheduler,
+      scope,
+      clock,
+      drawDelayMicros,
+    });
+    this.#clients = [...this.#clients.filter(({ isClosed }) => !isClosed), client];
+    return client;
+  }
+
+  /** Closes all clients, and reports the memory budgets of the running nodes that do not return to zero. */
+  async closeAndCheckMemory(nodes: readonly SimNode[]): Promise<Violation[]> {
+    for (const client of this.#clients.splice(0)) client.close();
+    for (let waitedMicros = 0; ; waitedMicros += releasePollMicros) {
+      await this.#world.sleep(releasePollMicros);
+      const violations = checkMemoryIsReleased(this.sampleMemory(nodes));
+      if (violations.length === 0 || waitedMicros >= releaseTimeoutMicros) return violations;
+    }
+  }
+
+  sampleMemory(nodes: readonly SimNode[]): MemorySample[] {
+    const samples = nodes.flatMap(({ id, api }): MemorySample[] => {
+      const running = api && this.#frontends.get(api);
+      if (running === undefined) return [];
+      const { frontend, replyBudget, argumentBudget } = running;
+      const budgets = {
+        'bytes of requests': frontend.stats.requestBytes,
+        'bytes of held input': frontend.stats.heldInputBytes,
+        'bytes of unsent replies': frontend.stats.replyBytes,
+        'bytes of the reply budget': replyBudget.reservedBytes,
+        'waiters for the reply budget': replyBudget.waiterCount,
+        'bytes of the argument budget': argumentBudget.reservedBytes,
+        'waiters for the argument budget': argumentBudget.waiterCount,
+      };
+      return [{ owner: id, budgets }];
+    });
+    // A crashed node never returns its part of the shared budget.
+    if (samples.length < this.#frontendCount) return samples;
+    const budgets = {
+      'bytes of running operations': heldBudget.reservedBytes - this.#heldBudgetAtStart.reservedBytes,
+      'bytes of queued commands': heldBudget.queuedBytes - this.#heldBudgetAtStart.queuedBytes,
+    };
+    return [...samples, { owner: 'the cluster', budgets }];
   }
 
   /** Starts the frontend of each serving node, as a real node does. A worker needs it to run the updates that others forward. */
@@ -55,17 +114,22 @@ export class SimRedis {
   }
 
   #ensureFrontend(node: NodeApi, clock: Clock): RedisFrontend {
-    const frontend = this.#frontends.get(node) ?? this.#createFrontend(node, clock);
-    this.#frontends.set(node, frontend);
-    return frontend;
+    const running = this.#frontends.get(node) ?? this.#createFrontend(node, clock);
+    this.#frontends.set(node, running);
+    return running.frontend;
   }
 
-  #createFrontend(node: NodeApi, clock: Clock): RedisFrontend {
+  #createFrontend(node: NodeApi, clock: Clock): SimFrontend {
+    this.#frontendCount++;
     const { coverage, scheduler } = this.#world;
-    const { storeErrors, isMemoryScarce = false, unorderedPrefixes = [] } = this.#options;
+    const { storeErrors, isMemoryScarce = false, unorderedPrefixes = [], limits } = this.#options;
     const random = this.#world.random.fork(`redis ${node.id} ${scheduler.nowMicros}`);
     const eventLoop = createEventLoop(clock);
-    return createRedisFrontend({
+    const replyBudget = isMemoryScarce
+      ? new ScarceReplyBudget(budgetLimits, { eventLoop, coverage, random: random.fork('memory') })
+      : new ReplyBudget(budgetLimits, eventLoop);
+    const argumentBudget = new ReplyBudget(budgetLimits, eventLoop);
+    const frontend = createRedisFrontend({
       node: storeErrors?.wrap(node) ?? node,
       observer: { log: () => {}, count: (name, amount) => coverage.count(name, amount) },
       random,
@@ -73,12 +137,10 @@ export class SimRedis {
       config: {
         version: '',
         valueBytesMax,
-        limits: computeRedisLimits(valueBytesMax, memory),
+        limits: { ...computeRedisLimits(valueBytesMax, memory), ...limits },
         unorderedPrefixes,
-        replyBudget: isMemoryScarce
-          ? new ScarceReplyBudget(budgetLimits, { eventLoop, coverage, random: random.fork('memory') })
-          : new ReplyBudget(budgetLimits, eventLoop),
-        argumentBudget: new ReplyBudget(budgetLimits, eventLoop),
+        replyBudget,
+        argumentBudget,
         get members() {
           const ids = [node.id, ...node.peers().map(({ id }) => id)].toSorted();
           const { members } = node.members.record;
@@ -91,5 +153,6 @@ export class SimRedis {
         },
       },
     });
+    return { frontend, replyBudget, argumentBudget };
   }
 }

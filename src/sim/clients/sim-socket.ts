@@ -1,6 +1,6 @@
 /**
  * The node's end of an in-memory TCP connection from a client. Bytes arrive in order, after a delay, and in chunks as from a kernel. The
- * client reads at once, so the node's writes never block.
+ * client reads at once, unless it has stopped reading. The kernel then buffers nothing, so the node's next write blocks.
  */
 
 import { Duplex } from 'node:stream';
@@ -38,6 +38,9 @@ export class SimSocket extends Duplex implements ClientSocket {
   readonly #stopWatchingProcess: () => void;
   /** When the last chunk in each direction arrives. */
   readonly #arrivalMicros = { node: 0, client: 0 };
+  #travellingChunkCount = 0;
+  #isClientReading = true;
+  #finishBlockedWrite: (() => void) | undefined;
   #timeoutMs = 0;
   #cancelTimeout: CancelTimer | undefined;
 
@@ -54,8 +57,34 @@ export class SimSocket extends Duplex implements ClientSocket {
       this.#sendToNode(Buffer.from(data.slice(start, start + chunkBytesMax), 'latin1'));
   }
 
-  closeFromClient(): void {
+  /** Whether a blocking write of the client would still wait for the node to read. */
+  get isClientSending(): boolean {
+    return this.#travellingChunkCount > 0 || (!this.destroyed && this.readableLength > chunkBytesMax);
+  }
+
+  stopClientReading(): void {
+    this.#isClientReading = false;
+  }
+
+  resumeClientReading(): void {
+    this.#transmit('node', () =>
+      this.#options.scope.enter(() => {
+        const finish = this.#finishBlockedWrite;
+        this.#isClientReading = true;
+        this.#finishBlockedWrite = undefined;
+        if (!this.destroyed) finish?.();
+      }),
+    );
+  }
+
+  halfCloseFromClient(): void {
     this.#sendToNode(null);
+  }
+
+  /** As in TCP, a client that leaves replies unread resets the connection. */
+  closeFromClient(): void {
+    if (this.#isClientReading) return this.halfCloseFromClient();
+    this.#transmit('node', () => this.#options.scope.enter(() => void this.destroy(new Error('ECONNRESET'))));
   }
 
   setTimeout(timeoutMs: number): void {
@@ -68,6 +97,10 @@ export class SimSocket extends Duplex implements ClientSocket {
   override _read(): void {}
 
   override _writev(writes: readonly { readonly chunk: Buffer }[], onWritten: () => void): void {
+    if (!this.#isClientReading) {
+      this.#finishBlockedWrite = () => this._writev(writes, onWritten);
+      return;
+    }
     const data = writes.map(({ chunk }) => chunk.toString('latin1')).join('');
     // The code of a crashed process runs to the end of its event, but its replies reach nobody.
     if (this.#options.scope.isAlive) this.#transmit('client', () => this.#client.onData(data));
@@ -87,13 +120,15 @@ export class SimSocket extends Duplex implements ClientSocket {
   }
 
   #sendToNode(chunk: Buffer | null): void {
-    this.#transmit('node', () =>
+    this.#travellingChunkCount++;
+    this.#transmit('node', () => {
+      this.#travellingChunkCount--;
       this.#options.scope.enter(() => {
         if (this.destroyed) return;
         this.setTimeout(this.#timeoutMs);
         this.push(chunk);
-      }),
-    );
+      });
+    });
   }
 
   #transmit(receiver: 'node' | 'client', onArrival: () => void): void {

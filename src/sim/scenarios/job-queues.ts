@@ -78,6 +78,7 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
     ...toViolations('changes-come-to-rest', errors),
     ...(queue === undefined ? [] : checkJobsAreTakenOnce(requests, queue)),
     ...(isHealthy ? checkWorkersAreServed(requests) : []),
+    ...(await redis.closeAndCheckMemory(nodes)),
   ];
   return { violations, operations: requests.length, acknowledged, faults };
 }

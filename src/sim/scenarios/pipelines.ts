@@ -1,7 +1,7 @@
 /**
  * Scenarios: Redis clients send random pipelines (`pipeline-workload.ts`), with values from 10 bytes to 200 KB, to three or five nodes with
- * or without workers. Every connection must keep its order. `pipelines` runs under the seed's faults. `healthy-pipelines` has no faults,
- * so there no request may fail or hang.
+ * or without workers. Every connection must keep its order, and all memory must be released once the clients have left. `pipelines` runs
+ * under the seed's faults. `healthy-pipelines` has no faults, so there no request may fail or hang.
  */
 
 import { defaultTiming } from '../../core/config.ts';
@@ -9,6 +9,7 @@ import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { checkConnectionOrder } from '../checkers/connection-order.ts';
 import { checkHealthyRequestsSucceed } from '../checkers/healthy-requests-succeed.ts';
 import type { Violation } from '../checkers/violation.ts';
+import { loaderLimits, runLoaders } from '../clients/pipelines/loaders.ts';
 import { PipelineWorkload } from '../clients/pipelines/pipeline-workload.ts';
 import { latencyMicrosMax } from '../clients/sim-client.ts';
 import { SimRedis } from '../clients/sim-redis.ts';
@@ -38,7 +39,7 @@ export const pipelines: Scenario = {
 
 export const healthyPipelines: Scenario = {
   name: 'healthy-pipelines',
-  coveragePoints: ['pipelines.locks', 'pipelines.watchRaces'],
+  coveragePoints: ['pipelines.locks', 'pipelines.watchRaces', 'pipelines.loaded', 'pipelines.loaderRefused'],
   adaptPlan: (basePlan, random) => ({
     ...adaptPlan(basePlan, random),
     scenario: 'healthy-pipelines',
@@ -103,6 +104,7 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
     storeErrors,
     isMemoryScarce: plan.isMemoryScarce,
     drawDelayMicros,
+    limits: loaderLimits,
     unorderedPrefixes,
   });
   const workload = new PipelineWorkload({
@@ -116,7 +118,7 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
   if (!(await retryWithoutLoss(cluster, () => workload.loadFunctions())))
     errors.push('the function library could not be loaded');
   await workload.subscribe();
-  let watchViolations: readonly Violation[] = [];
+  const clientViolations: Violation[] = [];
   const sendBursts = async (): Promise<void> => {
     for (let sent = 0; sent < plan.workload.operationsPerClient; sent += requestsPerBurst) {
       await world.sleep(random.between(0, plan.workload.pauseMicrosMax));
@@ -129,7 +131,8 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
     }
     storeErrors.isEnabled = false;
     await workload.sendRewrites();
-    watchViolations = await runWatchRaces(world, cluster, redis);
+    clientViolations.push(...(await runWatchRaces(world, cluster, redis)));
+    clientViolations.push(...(await runLoaders(world, cluster, redis)));
   };
   const isHealthy = plan.scenario === healthyPipelines.name;
   const faults = await runWithFaults(context, sendBursts);
@@ -143,7 +146,8 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
         ? checkConnectionOrder(workload)
         : toViolations('changes-come-to-rest', errors)),
       ...(isHealthy ? checkHealthyRequestsSucceed(requests) : []),
-      ...watchViolations,
+      ...clientViolations,
+      ...(await redis.closeAndCheckMemory(cluster.nodes)),
     ],
     operations: requests.length,
     acknowledged: world.coverage.read('pipelines.acknowledged'),
