@@ -14,7 +14,7 @@ export function logLongPipeline(
   { address, name }: Omit<SlowReader, 'unsentBytes'>,
 ): void {
   const message =
-    `refused the rest of a pipeline of the client at ${address}, which sent more than this node can hold before it read the replies; ` +
+    `gave up on a pipeline of the client at ${address}, which sent more than this node can hold before it read the replies; ` +
     'make the client send its pipeline in parts, and read the replies after each part';
   // The log is rate-limited by event and code, so slow readers do not hide this line.
   const fields = { code: 'pipeline_too_long', address, name: name || undefined };

@@ -52,6 +52,18 @@ test('a refused pipeline is answered in full, and the log names the client and t
   assert.match(harness.logged.join('\n'), line);
 });
 
+test('the log also names a client that gives up before its pipeline is refused', async (context) => {
+  const limits = { heldInputBytesMax: 0, unreadReplyTimeoutMs: 60_000 };
+  const { harness, client, send } = await connectUnread(context, { limits });
+  await send(reads);
+  await until(() => harness.sockets[0]?.writableNeedDrain === true);
+  await send([multibulk('PING')]);
+  await until(() => harness.sockets[0]?.isPaused() === true);
+  client.socket.resetAndDestroy();
+  await until(() => harness.sockets[0]?.closed === true);
+  assert.match(harness.logged.join('\n'), /^warn client.too-slow .* in parts/);
+});
+
 test('no input is held for a client whose unread replies take memory for which another waits', async (context) => {
   const replyBudget = createBudget(64 << 20);
   const config = { replyBudget, valueBytesMax: 32 << 20, limits: { unreadReplyTimeoutMs: 60_000 } };
