@@ -17,11 +17,15 @@ import { second, withSimCluster, type SimHarness } from '../support/replica/sim-
 const filler = 'x'.repeat(20_000);
 const refused = { error: pipelineRefusal.text };
 /** The replies to these commands block the node's writes. */
-const blockers = Array<RedisCommand>(10).fill(['ECHO', filler]);
+const blockers = repeat(10, ['ECHO', filler]);
 
 /** Each write takes 20 kB of input, and its reply is its position. */
 function createWrites(count: number, key = 'count'): RedisCommand[] {
-  return Array<RedisCommand>(count).fill(['HINCRBY', key, filler, '1']);
+  return repeat(count, ['HINCRBY', key, filler, '1']);
+}
+
+function repeat<Item>(count: number, item: Item): Item[] {
+  return Array.from({ length: count }, () => item);
 }
 
 function countTo(count: number): number[] {
@@ -113,13 +117,13 @@ for (const moment of ['before', 'after'] as const) {
 
 test('beyond the budget, the client can finish its write, and each command that did not run gets an error', () =>
   withLoading({ heldInputBytesMax: 300_000 }, async ({ world, sendUnread, countWrites, readHeldBytes }) => {
-    const commands = [...createWrites(150), ...Array<RedisCommand>(3_000).fill(['PING'])];
+    const commands = [...createWrites(150), ...repeat(3_000, ['PING'])];
     const { client, replies } = await sendUnread(commands);
     await world.sleep(second);
     assert.ok(client.isSending && readHeldBytes() < 400_000);
     await awaitSent(world, client);
     client.resumeReading();
-    assert.deepEqual(await replies, Array(commands.length).fill(refused));
+    assert.deepEqual(await replies, repeat(commands.length, refused));
     assert.equal(await countWrites(), 0);
     await world.sleep(second);
     assert.ok(client.isClosed);
@@ -146,7 +150,7 @@ test('a blocked pop cannot keep a full budget [slow]', () =>
     void client.pipeline(createWrites(40));
     await world.sleep(10 * second);
     assert.equal(readHeldBytes(), 0);
-    assert.deepEqual(await replies, Array(22).fill(refused));
+    assert.deepEqual(await replies, repeat(22, refused));
   }));
 
 test('a client may send for 30 s without reading, and for longer if it reads in between', () =>

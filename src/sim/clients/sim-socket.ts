@@ -97,14 +97,14 @@ export class SimSocket extends Duplex implements ClientSocket {
   override _read(): void {}
 
   override _writev(writes: readonly { readonly chunk: Buffer }[], onWritten: () => void): void {
-    if (!this.#isClientReading) {
-      this.#finishBlockedWrite = () => this._writev(writes, onWritten);
-      return;
-    }
     const data = writes.map(({ chunk }) => chunk.toString('latin1')).join('');
-    // The code of a crashed process runs to the end of its event, but its replies reach nobody.
-    if (this.#options.scope.isAlive) this.#transmit('client', () => this.#client.onData(data));
-    onWritten();
+    const finish = (): void => {
+      // The code of a crashed process runs to the end of its event, but its replies reach nobody.
+      if (this.#options.scope.isAlive) this.#transmit('client', () => this.#client.onData(data));
+      onWritten();
+    };
+    if (this.#isClientReading) finish();
+    else this.#finishBlockedWrite = finish;
   }
 
   override _final(onEnded: () => void): void {
