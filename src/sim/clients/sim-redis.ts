@@ -7,6 +7,7 @@ import { computeRedisLimits, type RedisLimits } from '../../frontends/redis/redi
 import { createRedisFrontend, type RedisFrontend } from '../../frontends/redis/redis-server.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { NodeApi } from '../../replica/node-api.ts';
+import { regionLimits } from '../../replica/regions/region-limits.ts';
 import { checkMemoryIsReleased, type MemorySample } from '../checkers/memory-is-released.ts';
 import type { Violation } from '../checkers/violation.ts';
 import type { World } from '../kernel/simulation.ts';
@@ -19,8 +20,8 @@ import type { StoreErrorInjector } from './store-error-injector.ts';
 const memory = { heapBytes: 2 ** 32, totalBytes: 2 ** 33 };
 const budgetLimits = computeReplyLimits(memory);
 const valueBytesMax = 1 << 20;
-/** Longer than a request may wait for memory, or a connection may take to close. */
-const releaseTimeoutMicros = 60_000_000;
+/** The longest wait is that of a request whose forwarding to another worker was lost. Later requests of its connection run afterwards. */
+const releaseTimeoutMicros = 1_000 * regionLimits.forwardTimeoutMs + 30_000_000;
 const releasePollMicros = 100_000;
 
 export interface SimRedisOptions {

@@ -43,8 +43,9 @@ async function load(world: World, client: SimRedisClient, random: SimRandom): Pr
     ]),
   ]).flat();
   const ending = random.pick(['reads', 'reads', 'resets', 'leaves'] as const);
+  // The pop has a timeout. Unless its connection holds input, a node does not read far enough behind it to see that the client has left.
   if (ending === 'leaves')
-    commands.splice(random.below(commands.length), 0, random.pick([['MULTI'], ['BLPOP', 'no jobs', '0']]));
+    commands.splice(random.below(commands.length), 0, random.pick([['MULTI'], ['BLPOP', 'no jobs', '2']]));
   const cancelTimeout = world.scheduler.after(defaultTimeoutMicros, () => client.close());
   client.stopReading();
   const result = client.pipeline(commands);
