@@ -86,6 +86,17 @@ test('a half-close counts only near the end of the held input [slow]', () =>
     assert.equal(client.session.isDisconnected, true);
   }));
 
+test('a half-closed pipeline runs beyond a command that could block, but does not', () =>
+  withLoading({ pipelineMax: 4 }, async ({ world, sendUnread, countWrites }) => {
+    const { client, replies } = await sendUnread([['XREAD', 'STREAMS', 's', '0'], ...createWrites(30)]);
+    client.halfClose();
+    await world.sleep(second);
+    client.resumeReading();
+    await world.sleep(100);
+    assert.equal(client.session?.isDisconnected, false);
+    assert.deepEqual([(await replies).slice(1), await countWrites()], [countTo(30), 30]);
+  }));
+
 test('the held commands of a client that has left never run', () =>
   withLoading({}, async ({ world, sendUnread, countWrites, readHeldBytes }) => {
     const { client } = await sendUnread(createWrites(30));
@@ -123,6 +134,9 @@ test('beyond the budget, the client can finish its write, and each command that 
     assert.ok(client.isSending && readHeldBytes() < 400_000);
     await awaitSent(world, client);
     client.resumeReading();
+    await world.sleep(second / 20);
+    // The end of a pipeline can still be in a proxy's buffers when its client begins to read.
+    assert.deepEqual(await client.pipeline([['PING']]), [refused]);
     assert.deepEqual(await replies, repeat(commands.length, refused));
     assert.equal(await countWrites(), 0);
     await world.sleep(second);

@@ -47,16 +47,18 @@ export class ConnectionMemory {
    * `AUTH`.
    */
   get isUnauthenticated(): boolean {
+    return this.#queue.runningCount === 0 && this.#needsLogin;
+  }
+
+  get #needsLogin(): boolean {
     const { users } = this.#session.server.access;
-    return (
-      users !== undefined && this.#queue.runningCount === 0 && this.#session.resolveUser(users) === undefined
-    );
+    return users !== undefined && this.#session.resolveUser(users) === undefined;
   }
 
   /** Whether input may be held. A client whose unread replies take memory for which others wait must not gain time by sending. */
   get mayHoldInput(): boolean {
     const { budget, mainBytes } = this.replyAccount;
-    return !this.isUnauthenticated && (mainBytes === 0 || budget.waiterCount === 0);
+    return !this.#needsLogin && (mainBytes === 0 || budget.waiterCount === 0);
   }
 
   /** Whether a request may start now. `unflushedBytes` is the size of the finished replies that wait for the end of the tick. */

@@ -96,3 +96,22 @@ test('no input is held for a client that has not logged in', async (context) => 
   );
   assert.equal(stats.heldInputBytes, 0);
 });
+
+test('no input is held while a password is checked', async (context) => {
+  const { access } = createAccess({});
+  access.users = new Users([]);
+  let isChecking = false;
+  access.login = () => new Promise(() => (isChecking = true));
+  const limits = { unreadReplyTimeoutMs: 60_000, stopGraceMs: 0 };
+  const { harness, send, stats } = await connectUnread(context, { access, limits });
+  await until(() => harness.sockets.length === 1);
+  const [socket] = harness.sockets;
+  assert.ok(socket !== undefined);
+  socket.cork();
+  socket.write(Buffer.alloc(socket.writableHighWaterMark - 100));
+  await send([...reads, multibulk('AUTH', 'user', 'wrong')]);
+  await until(() => isChecking && socket.writableNeedDrain);
+  await send([multibulk('PING')]);
+  await until(() => stats.heldInputBytes > 0 || socket.isPaused());
+  assert.equal(stats.heldInputBytes, 0);
+});

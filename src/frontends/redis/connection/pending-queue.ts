@@ -1,6 +1,7 @@
 /** The requests of a connection whose replies have not been sent, in the order of those replies. */
 
 import type { ReplyOrder } from '../../memory/reservation.ts';
+import { toKeyword } from '../command/command-args.ts';
 import type { PendingRequest } from './pending-request.ts';
 
 export class PendingQueue {
@@ -14,6 +15,14 @@ export class PendingQueue {
   runningCount = 0;
   /** The total size of those requests. */
   runningBytes = 0;
+
+  /** Whether the oldest request is a blocking command that may wait. */
+  get mayHeadBlock(): boolean {
+    const { head } = this;
+    // A command that `MULTI` has queued has its reply, and a stream is read without waiting unless `BLOCK` is given.
+    if (head?.command?.isBlocking !== true || head.reply !== undefined) return false;
+    return !head.command.name.startsWith('xread') || head.args.some((arg) => toKeyword(arg) === 'block');
+  }
 
   push(pending: PendingRequest): void {
     if (this.#tail === undefined) this.head = pending;

@@ -21,6 +21,8 @@ export class Refusals {
   readonly reply: ErrorReply;
   /** Whether any of the requests needs a reply; see `isSubscription`. */
   areOwed = false;
+  /** Whether the connection waits for the rest of a refused pipeline, or has read it. */
+  rest: 'awaited' | 'read' | undefined;
   #count = 0;
 
   constructor(reply: ErrorReply) {
