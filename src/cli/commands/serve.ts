@@ -341,6 +341,8 @@ function logStartup(settings: ServeSettings, runningNode: RunningNode, observer:
     w,
     incarnation: runningNode.node.incarnation,
     keys: runningNode.node.storage().keys,
+    node_version: process.versions.node,
+    node_path: process.execPath,
   });
   const { record } = runningNode.node.members;
   const { nodesFile: path, listedNodes: nodes } = settings;
