@@ -12,7 +12,7 @@ fail() {
 }
 
 [ $# -le 1 ] || fail "Usage: sh $0 [mini-dynamo.tgz]"
-[ $# = 0 ] || [ -f "$1" ] || fail "$1 is not a file. Build the package with \"npm run package\" in a checkout."
+[ $# = 0 ] || [ -f "$1" ] || fail "$1 is not a file. Build the archive with \"npm run archive\" in a checkout."
 # Both paths are absolute, because scp reads a relative path with a colon as a host.
 package=${1:+$(realpath -- "$1")}
 folder=$(dirname "$(realpath -- "$0")")

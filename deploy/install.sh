@@ -34,6 +34,24 @@ service_finds() (
   command -v "$1" > /dev/null
 )
 
+# A package contains its installer, unless it is from release 0.10.0 or older.
+install_package() {
+  installer=$(tar -xzOf "$package" package/deploy/install-package.sh 2> /dev/null) || true
+  if [ -n "$installer" ]; then
+    sh -c "$installer" install-package.sh "$package"
+  elif command -v npm > /dev/null; then
+    npm install --global --no-audit --no-fund "$package"
+  else
+    fail "$package is not a complete archive, and this machine has no npm. Use mini-dynamo-VERSION-linux-x64.tgz or -arm64.tgz. Nothing was changed."
+  fi
+}
+
+# Prints the Node that the service runs: the archive's, or else the machine's.
+find_node() {
+  program=$(PATH=$service_path && command -v mini-dynamo) && program=$(realpath "$program") || program=
+  if [ -x "${program%/bin/*}/runtime/bin/node" ]; then echo "${program%/bin/*}/runtime/bin/node"; else echo node; fi
+}
+
 # If Node was unpacked in a folder such as /opt/node, npm installs programs there, where systemd does not look.
 link_program() {
   link=/usr/local/bin/mini-dynamo
@@ -41,7 +59,7 @@ link_program() {
     # The link of an earlier run may lead to the folder of an earlier Node, and so to the old package.
     [ -n "$package" ] && readlink "$link" | grep -q '^/.*/bin/mini-dynamo$' || return 0
   fi
-  program=$(npm prefix --global)/bin/mini-dynamo && [ -x "$program" ] && ! [ "$program" -ef "$link" ] || return 0
+  program=$(npm prefix --global 2> /dev/null)/bin/mini-dynamo && [ -x "$program" ] && ! [ "$program" -ef "$link" ] || return 0
   ln -sf "$program" "$link"
   echo "Linked $link to $program."
 }
@@ -49,7 +67,7 @@ link_program() {
 # Whether the node has to listen on an IP address that this machine lacks.
 lacks_address() {
   [ -n "$host" ] && grep -qF "$host" "$config/nodes.json" && ! grep -qrse --listen /etc/systemd/system/mini-dynamo.service* &&
-    ! node -e 'net.createServer().listen(0, process.argv[1], () => process.exit())' "$host" 2> /dev/null
+    ! "$node" -e 'net.createServer().listen(0, process.argv[1], () => process.exit())' "$host" 2> /dev/null
 }
 
 [ "$(id -u)" = 0 ] || fail 'Run this as root.'
@@ -64,10 +82,11 @@ if [ -e "$config/ca.crt" ]; then
     fail "$config/ca.crt lacks the CA of this folder. To replace the CA, see docs/operations/runbooks.md#replace-the-ca. $wrong_machine"
 fi
 
-[ -z "$package" ] || npm install --global --no-audit --no-fund "$package"
-link_program
+[ -z "$package" ] || install_package
+node=$(find_node)
+[ "$node" != node ] || link_program
 command -v mini-dynamo > /dev/null || fail "mini-dynamo is not installed: run sh $0 mini-dynamo.tgz"
-service_finds node || grep -qrs PATH= /etc/systemd/system/mini-dynamo.service* mini-dynamo.service ||
+service_finds "$node" || grep -qrs PATH= /etc/systemd/system/mini-dynamo.service* mini-dynamo.service ||
   echo 'Warning: systemd will not find node. Install Node outside /root and /home, and link node and npm into /usr/local/bin.' >&2
 id mini-dynamo > /dev/null 2>&1 || useradd --system --user-group --no-create-home --shell /usr/sbin/nologin mini-dynamo
 

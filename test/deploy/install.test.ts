@@ -1,24 +1,15 @@
 /** `install.sh` in a mount namespace with its own `/etc` and `/usr/local`. Stand-ins replace npm, systemd and the package. */
 
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
-import { join } from 'node:path';
 import { test } from 'node:test';
 
-import { temporaryFolder } from '../support/frontends/stored-node.ts';
-import { unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
+import { runInMountNamespace, withoutMountNamespace } from '../support/mount-namespace.ts';
 
-const unshareArgs = ['--map-root-user', '--mount'];
-const skip =
-  withoutLinux ||
-  withoutProgram('unshare') ||
-  (spawnSync('unshare', [...unshareArgs, 'true']).status !== 0 &&
-    unsupported('mount namespaces are not permitted'));
+const skip = withoutMountNamespace();
 
 const script = `
-  cp "$INSTALL_SCRIPT" .
+  cp "$DEPLOY/install.sh" .
   mount -t tmpfs tmpfs /etc
-  mount -t tmpfs tmpfs /usr/local
   mkdir -p /etc/systemd/system /usr/local/bin
   echo mini-dynamo:x:0:0::/: > /etc/passwd
   echo root:x:0: > /etc/group
@@ -41,15 +32,8 @@ test(
   "install.sh links the program from the current Node's folder, and keeps installed users",
   { skip },
   async (context) => {
-    const { status, stdout, stderr } = spawnSync('unshare', [...unshareArgs, 'sh', '-ec', script], {
-      cwd: await temporaryFolder(context),
-      env: {
-        PATH: '/usr/local/bin:/usr/bin:/bin',
-        INSTALL_SCRIPT: join(import.meta.dirname, '../../deploy/install.sh'),
-      },
-      encoding: 'utf8',
-    });
-    assert.deepEqual([status, stderr], [0, '']);
+    const stdout = await runInMountNamespace(context, script);
+    assert.doesNotMatch(stdout, /Warning|not found/);
     assert.match(stdout, /^Linked .*node-22.*\na is running\./);
     assert.match(stdout, /users\.json, and is kept\. The installed users stay/);
     assert.ok(stdout.endsWith('\n/usr/local/node-24/bin/mini-dynamo\nfirst\n'), stdout);
