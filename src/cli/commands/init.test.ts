@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
@@ -51,5 +51,62 @@ test(
       assert.deepEqual(Object.keys(app), ['token', 'write', 'channels', permission]);
       assert.equal((await readNodesFile(join(folder, 'nodes.json'))).redisFlush, permission === 'flush');
     }
+  },
+);
+
+test(
+  'init names the choice of quorumMode once there are more machines than copies, on standard error',
+  { skip },
+  async (context) => {
+    const cwd = await temporaryFolder(context);
+    const init = (...args: string[]): string => {
+      const { status, stdout, stderr } = spawnSync(process.execPath, [mainPath(), 'init', ...args], {
+        cwd,
+        encoding: 'utf8',
+      });
+      assert.equal(status, 0, stderr);
+      assert.doesNotMatch(stdout, /quorumMode/);
+      return stderr;
+    };
+    const advice =
+      /^With more machines than copies, .*stale reads.*production\.md#sloppy-or-strict-quorums\n$/;
+    const three = ['a=10.0.0.1', 'b=10.0.0.2', 'c=10.0.0.3'];
+    assert.match(init('four', ...three, 'd=10.0.0.4'), advice);
+    assert.equal(init('shop', ...three), '');
+    assert.match(init('shop', '--add', 'd=10.0.0.4'), advice);
+    const path = join(cwd, 'shop/nodes.json');
+    writeFileSync(path, readFileSync(path, 'utf8').replace('{', '{ "quorumMode": "strict",'));
+    assert.equal(init('shop', '--add', 'e=10.0.0.5'), '');
+  },
+);
+
+test(
+  'init --scripts replaces only outdated scripts, and keeps their machines and the former files',
+  { skip },
+  async (context) => {
+    const cwd = await temporaryFolder(context);
+    const init = (...args: string[]): string => {
+      const { stdout, stderr } = spawnSync(process.execPath, [mainPath(), 'init', ...args], {
+        cwd,
+        encoding: 'utf8',
+      });
+      return stdout + stderr;
+    };
+    const read = (path: string): string => readFileSync(join(cwd, path), 'utf8');
+    assert.match(init('.', '--scripts'), /specify the folder that init created/);
+    init('.', '--name', 'shop', 'a=10.0.0.1', 'b=db.example.org');
+    init('.', '--add', 'c=10.0.0.3');
+    assert.equal(init('.', '--scripts'), 'The scripts are up to date.\n');
+    const scripts = ['a/install.sh', 'b/install.sh', 'c/install.sh', 'install-all.sh', 'install-proxy.sh'];
+    const current = scripts.map(read);
+    const older = '# older\r\ninstall_machine a 10.0.0.1\r\ninstall_machine b db.example.org\r\n';
+    for (const path of [...scripts, 'a/mini-dynamo.service']) writeFileSync(join(cwd, path), older);
+    assert.match(init('.', '--scripts'), new RegExp(`^Updated ${scripts.join(', ')}\\. `));
+    assert.deepEqual(scripts.map(read), current);
+    assert.equal(read('a/mini-dynamo.service'), older);
+    assert.deepEqual(
+      globSync('retired.*/**/*.sh', { cwd }).map(read),
+      scripts.map(() => older),
+    );
   },
 );

@@ -14,15 +14,17 @@ import {
   addMachines,
   createCluster,
   installAllScript,
+  installProxyScript,
   renewCertificates,
   replaceCa,
+  updateScripts,
 } from '../init/cluster-folder.ts';
-import { formatCopiesAdvice } from '../init/copies-advice.ts';
+import { formatCopiesAdvice, formatQuorumAdvice } from '../init/copies-advice.ts';
 import { parseHost, parseMachines, type Machine } from '../init/machines.ts';
 import { planRelease, readRelease } from '../init/kubernetes-release.ts';
 import { addPods, createRelease, updateSecrets } from '../init/kubernetes-steps.ts';
 import { proxyUrl } from '../init/proxy-config.ts';
-import { installProxyScript, proxyConfigFile, updateProxyFiles } from '../init/proxy-files.ts';
+import { proxyConfigFile, updateProxyFiles } from '../init/proxy-files.ts';
 import { withExamples } from '../options/command-options.ts';
 import { parseList } from '../options/prefix-list.ts';
 import { formatCommandLine, shellQuote } from '../../program/command-line.ts';
@@ -33,6 +35,7 @@ interface InitOptions {
   readonly renew?: boolean;
   readonly newCa?: boolean;
   readonly proxy?: boolean;
+  readonly scripts?: boolean;
   readonly kubernetes?: string;
   readonly appNamespace?: readonly string[];
   readonly name?: string;
@@ -42,7 +45,7 @@ interface InitOptions {
   readonly appMonitor?: boolean;
 }
 
-/** The name of the npm tarball that is copied to each machine. It matches docs/operations/production.md. */
+/** The name of the archive or npm package that is copied to each machine. It matches docs/operations/production.md. */
 const packageFile = 'mini-dynamo.tgz';
 
 /** Certificates are valid for less than this only if their CA expires earlier. */
@@ -76,6 +79,20 @@ export const initCommand = withExamples(
         '--proxy',
         'write or update the files of the proxy that gives applications one URL',
       ).conflicts(['add', 'renew', 'newCa', 'name', 'san', 'redisUnordered', 'appFlush', 'appMonitor']),
+    )
+    .addOption(
+      new Option('--scripts', "replace the folder's install scripts with those of this release").conflicts([
+        'add',
+        'renew',
+        'newCa',
+        'proxy',
+        'kubernetes',
+        'name',
+        'san',
+        'redisUnordered',
+        'appFlush',
+        'appMonitor',
+      ]),
     )
     .addOption(
       new Option(
@@ -141,16 +158,22 @@ async function init(folder: string, args: readonly string[], options: InitOption
   if (namespace !== undefined) {
     const { release, pods } = planRelease(args, { namespace, appNamespaces });
     const clusterName = chooseClusterName(folder, options);
-    return await createRelease(folder, release, { ...options, clusterName, machines: pods, hosts });
+    await createRelease(folder, release, { ...options, clusterName, machines: pods, hosts });
+    return await printQuorumAdvice(folder);
   }
   if (appNamespaces.length > 0)
     throw new UsageFailure(
       '--app-namespace needs --kubernetes. For an existing folder, see docs/operations/kubernetes.md#secrets',
     );
+  if (options.scripts === true) return await replaceScripts(folder, args);
   const isExisting = options.add ?? options.renew ?? options.newCa ?? options.proxy ?? false;
   const release = isExisting ? await readRelease(folder) : undefined;
   if (options.proxy === true) {
-    checkProxyArguments(folder, args);
+    if (args.length > 0)
+      throw new UsageFailure(
+        '--proxy is for an existing folder, and takes no machines. A new cluster gets its proxy without it.',
+      );
+    checkClusterFolder(folder);
     if (release === undefined) await updateProxy(folder);
   } else if (options.newCa === true) {
     await createNewCa(folder, args);
@@ -166,18 +189,34 @@ async function init(folder: string, args: readonly string[], options: InitOption
       for (const machine of renewed) printInstallCommands(folder, machine, []);
     }
   } else {
-    return await (release === undefined
+    await (release === undefined
       ? writeMachines(folder, args, { ...options, hosts })
       : addPods(folder, release, { args, hosts }));
+    return await printQuorumAdvice(folder);
   }
   if (release !== undefined) await updateSecrets(folder, release);
 }
 
-function checkProxyArguments(folder: string, args: readonly string[]): void {
+async function printQuorumAdvice(folder: string): Promise<void> {
+  const advice = await formatQuorumAdvice(folder);
+  if (advice !== undefined) printDiagnostic(advice);
+}
+
+async function replaceScripts(folder: string, args: readonly string[]): Promise<void> {
   if (args.length > 0)
-    throw new UsageFailure(
-      '--proxy is for an existing folder, and takes no machines. A new cluster gets its proxy without it.',
-    );
+    throw new UsageFailure('--scripts applies to the whole folder, and takes no machines.');
+  checkClusterFolder(folder);
+  if ((await readRelease(folder)) !== undefined)
+    throw new UsageFailure(`${folder} is for Kubernetes, and has no install scripts.`);
+  const paths = await updateScripts(folder);
+  printLine(
+    paths.length === 0
+      ? 'The scripts are up to date.'
+      : `Updated ${paths.join(', ')}. The former scripts, with any edits of yours, are in ${join(folder, 'retired.*')}.`,
+  );
+}
+
+function checkClusterFolder(folder: string): void {
   if (!existsSync(join(folder, 'ca.crt')))
     throw new UsageFailure(`${folder} has no ca.crt: specify the folder that init created for this cluster.`);
 }
@@ -301,13 +340,15 @@ async function add(folder: string, machines: readonly Machine[], hosts: readonly
   printLine(
     '\nA new machine owns no data after it joins. Plan a rebalance, or have the new machine replace an old one:\n',
   );
-  printLine(`  export "$(cat ${shellQuote(join(folder, 'admin.env'))})"`);
+  printLine(`  export "$(grep '^${credentialsVariable}=' ${shellQuote(join(folder, 'admin.env'))})"`);
   printLine(`  ${formatCommandLine('plan', ...configArgs)}`);
 }
 
 function printPrerequisites(): void {
-  printLine('\nEach machine needs Node 22.3 or newer, or Node 20 from 20.16 on.');
-  printLine(`Save the package as ${packageFile}, then run:\n`);
+  printLine(
+    '\nThe archive contains Node. With the npm package, each machine needs Node 22.3 or newer, or Node 20 from 20.16 on.',
+  );
+  printLine(`Save either as ${packageFile}, then run:\n`);
 }
 
 function printInstallCommands(

@@ -1,5 +1,5 @@
 /**
- * The folder that `init` writes. This module overwrites no file: a renewal moves the old certificates to a subfolder.
+ * The folder that `init` writes. This module overwrites no file: it moves old certificates and scripts to a subfolder.
  *
  *   ca.key                           the CA's private key, never copied to a machine
  *   ca.crt, nodes.json, users.json   for commands that run in this folder, and for machines that are added
@@ -8,7 +8,7 @@
  *   proxy.cfg, install-proxy.sh, …   for the machines of applications (`proxy-files.ts`)
  *   secrets.yaml, values.yaml, …     for Kubernetes, instead of the scripts (`kubernetes-files.ts`)
  *   <machine>/                       everything that this machine needs, with install.sh
- *   retired.<time>/                  certificates and keys from before a renewal, or before a new CA
+ *   retired.<time>/                  certificates and keys from before a renewal or a new CA, and scripts from before an update
  */
 
 import { createPrivateKey, X509Certificate } from 'node:crypto';
@@ -46,6 +46,7 @@ type SharedFiles = Readonly<Record<'nodes.json' | 'users.json' | 'ca.crt' | 'adm
 
 /** The name of the script that installs all machines of a new cluster. */
 export const installAllScript = 'install-all.sh';
+export const installProxyScript = 'install-proxy.sh';
 
 /** The package's scripts and units, which `init` copies. */
 export const deployFolder = join(import.meta.dirname, '..', '..', '..', 'deploy');
@@ -108,9 +109,9 @@ export async function createCluster(
     'monitor.token': `${monitor}\n`,
     // Names and hosts need no quoting (`machines.ts`).
     ...(!isForPods && {
-      [installAllScript]:
-        (await readText(deployFolder, installAllScript)) +
-        machines.map(({ name, address }) => `install_machine ${name} ${address.host}\n`).join(''),
+      [installAllScript]: await formatInstallAllScript(
+        machines.map(({ name, address }) => `install_machine ${name} ${address.host}`),
+      ),
     }),
   };
   for (const machine of machines)
@@ -216,6 +217,29 @@ export async function replaceCa(folder: string): Promise<void> {
   await replaceFiles(folder, { ...Object.fromEntries(paths.map((path) => [path, caBundle])), 'ca.key': key });
 }
 
+/**
+ * Replaces the folder's install scripts with those of this release, and resolves to the paths of those that differed. `install-all.sh`
+ * keeps its list of machines. Units are left alone, since they hold a machine's options.
+ */
+export async function updateScripts(folder: string): Promise<readonly string[]> {
+  const scripts: Record<string, string> = {};
+  for (const { name, address } of await listMachines(folder)) {
+    if (existsSync(join(folder, name))) scripts[`${name}/install.sh`] = await formatInstallScript(address);
+  }
+  const readExisting = async (path: string): Promise<string | undefined> =>
+    existsSync(join(folder, path)) ? await readText(folder, path) : undefined;
+  const machineLines = (await readExisting(installAllScript))?.match(/^[ \t]*install_machine .*/gm);
+  if (machineLines) scripts[installAllScript] = await formatInstallAllScript(machineLines);
+  if (existsSync(join(folder, installProxyScript)))
+    scripts[installProxyScript] = await readText(deployFolder, installProxyScript);
+  const outdated: Record<string, string> = {};
+  for (const [path, text] of Object.entries(scripts)) {
+    if (text !== (await readExisting(path))) outdated[path] = text;
+  }
+  await replaceFiles(folder, outdated);
+  return Object.keys(outdated);
+}
+
 /** The machines in the folder's nodes file, and those that were added: each of these is listed only in its own nodes file. */
 export async function listMachines(folder: string): Promise<readonly Machine[]> {
   const readListed = async (path: string): Promise<readonly Machine[]> =>
@@ -280,15 +304,23 @@ async function buildMachineFiles(
       'nodes.json': shared['nodes.json'].replaceAll(/\{id\}(?=\.(?:crt|key)")/g, '{id}.node'),
     }),
     'mini-dynamo.service': unit,
-    'install.sh': (await readText(deployFolder, 'install.sh')).replace(
-      /^host=$/m,
-      `host=${isHostName ? '' : address.host}`,
-    ),
+    'install.sh': await formatInstallScript(address),
   };
   return {
     ...Object.fromEntries(Object.entries(machineFiles).map(([file, text]) => [`${name}/${file}`, text])),
     ...certificate,
   };
+}
+
+async function formatInstallAllScript(machineLines: readonly string[]): Promise<string> {
+  return (await readText(deployFolder, installAllScript)) + machineLines.map((line) => `${line}\n`).join('');
+}
+
+async function formatInstallScript({ host }: Address): Promise<string> {
+  return (await readText(deployFolder, 'install.sh')).replace(
+    /^host=$/m,
+    `host=${isIP(host) === 0 ? '' : host}`,
+  );
 }
 
 /** Gives each machine the first port from 26379 that no node or other machine on its host has. */

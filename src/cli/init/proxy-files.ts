@@ -5,13 +5,12 @@ import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import { formatCommandLine } from '../../program/command-line.ts';
-import { deployFolder, listMachines, readText } from './cluster-folder.ts';
+import { deployFolder, installProxyScript, listMachines, readText } from './cluster-folder.ts';
 import { formatProxyConfig, haveSameOrigin, isEdited } from './proxy-config.ts';
 
 export const proxyConfigFile = 'proxy.cfg';
 /** Where the current configuration goes if `proxyConfigFile` has been edited. */
 const newProxyConfigFile = 'proxy.cfg.new';
-export const installProxyScript = 'install-proxy.sh';
 
 /** Writes the configuration for the folder's machines, and its script and unit if they are missing. See `updateProxyConfig`. */
 export async function updateProxyFiles(folder: string): Promise<readonly string[]> {

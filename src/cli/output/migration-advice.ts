@@ -10,8 +10,7 @@ import { formatCommandLine, shellQuote } from '../../program/command-line.ts';
 import type { MigrationPlan } from '../../tools/redis-migration/plan/migration-plan.ts';
 import type { Eviction } from '../../tools/redis-migration/plan/source-settings.ts';
 
-const adminRedisCli =
-  'REDISCLI_AUTH="$(cut -d: -f2 admin.env)" redis-cli --tls --cacert ca.crt -h <host> -p 9001 --user admin';
+const adminRedisCli = `REDISCLI_AUTH="$(grep '^MINI_DYNAMO_USER=' admin.env | cut -d: -f2)" redis-cli --tls --cacert ca.crt -h <host> -p 9001 --user admin`;
 
 /** One command for both permissions, since `init` runs only once. */
 export function adviseOnPermissions({ flushes, needsMonitor }: MigrationPlan): readonly string[] {

@@ -48,7 +48,7 @@ export function getAuthorizationHeader(): string | undefined {
 /** The user name and password that this process uses; undefined if none were given. */
 export function getCredentials(): { readonly name: string; readonly password: string } | undefined {
   const text = stripFileMarks(userOption ?? process.env[credentialsVariable] ?? '').trimStart();
-  // `export "$(cat admin.env)"` keeps the quotes of a line. No user name starts with a quote or a space.
+  // Exporting the line of `admin.env` keeps its quotes. No user name starts with a quote or a space.
   const credentials = stripQuotes(text);
   if (credentials === '') return undefined;
   const [, name = '', password = ''] = /^([^:]*):?([^]*)$/.exec(credentials) ?? [];
