@@ -1,4 +1,4 @@
-# Builds the package, the chart and a multi-architecture image from a tag that `npm run release` has made.
+# Builds the package, the archives, the chart and a multi-architecture image from a tag that `npm run release` has made.
 name: release
 
 on:
@@ -21,13 +21,16 @@ jobs:
       - name: The tag names the version of the package
         run: test "$GITHUB_REF_NAME" = "v$(node --print 'require("./package.json").version')"
       - run: .ci/run --full
-      - name: Build the package and the chart
+      - name: Build the package, the archives and the chart
         run: |
           mkdir release
           npm run --silent package -- release
+          npm run --silent archive -- release
           node scripts/build/pack-helm-chart.mjs release "ghcr.io/$GITHUB_REPOSITORY"
           cd release
           sha256sum -- *.tgz > SHA256SUMS
+      - name: The archives contain the Node that the Node project has published
+        run: sh scripts/build/verify-runtime.sh release/*-linux-*.tgz
       - uses: actions/upload-artifact@v6
         with:
           name: release
