@@ -1,4 +1,4 @@
-/** The runbooks of the manual work as they are written (`runbooks.ts`), with the package that a release would have. */
+/** The runbooks of the manual work as they are written (`runbooks.ts`), with the archive that a release would have. */
 
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -19,7 +19,7 @@ import { repositoryRoot, startCommand } from './run-command.ts';
 const skip =
   withoutLinux ||
   (process.getuid?.() !== 0 && unsupported('only root can run a node as another user')) ||
-  withoutProgram('curl', 'ip', 'nft', 'nsenter', 'openssl', 'setpriv', 'unshare');
+  withoutProgram('curl', 'haproxy', 'ip', 'nft', 'nsenter', 'openssl', 'setpriv', 'unshare');
 const folder = mkdtempSync(join(tmpdir(), 'mini-dynamo-runbooks-'));
 let packageName: string | undefined;
 after(() => rmSync(folder, { recursive: true }));
@@ -30,9 +30,13 @@ test(
   (context) => runRunbooks(context, 'machines'),
 );
 
+test('workers and the proxy survive a reboot, and a folder starts without systemd', { skip }, (context) =>
+  runRunbooks(context, 'service'),
+);
+
 test(
   'the migration guide moves a shop under traffic, which survives a killed master and a lost quorum with one URL and with Sentinel, and moves it back',
-  { skip: skip || withoutProgram('redis-cli', 'haproxy') || withoutReferenceRedis() },
+  { skip: skip || withoutProgram('redis-cli') || withoutReferenceRedis() },
   (context) => runRunbooks(context, 'migration'),
 );
 
@@ -54,7 +58,7 @@ describe('the runbooks for an upgrade and its rollback', { skip, concurrency: tr
 async function runRunbooks(context: TestContext, where: string, ...others: readonly string[]): Promise<void> {
   const problem = checkNamespaceSupport();
   if (problem !== undefined) return context.skip(unsupported(problem));
-  const build = ['scripts/build/pack-tarball.mjs', folder, '--noCheck'];
+  const build = ['scripts/build/pack-archives.mjs', folder, '--cpu', process.arch, '--noCheck'];
   packageName ??= execFileSync(process.execPath, build, { cwd: repositoryRoot, encoding: 'utf8' }).trim();
   const main = join(import.meta.dirname, 'runbooks.ts');
   const { result } = startCommand([where, join(folder, packageName), ...others], {

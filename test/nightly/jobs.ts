@@ -134,7 +134,7 @@ function listUserJobs({ kubernetes, publish, folder }: JobOptions): readonly Job
       { ...inNamespace, tools: '--applications', needsRoot: true },
       {
         'applications/beside-redis': `node test/applications/application-table.ts ${publishFlag}`,
-        'applications/moved': `pack=$(mktemp -d "$PWD/${folder}/package-XXXX") && node scripts/build/pack-tarball.mjs "$pack" && node test/e2e/runbooks.ts applications "$pack"/*.tgz`,
+        'applications/moved': `pack=$(mktemp -d "$PWD/${folder}/package-XXXX") && node scripts/build/pack-archives.mjs "$pack" --cpu ${process.arch} && node test/e2e/runbooks.ts applications "$pack"/*.tgz`,
       },
     ),
     {

@@ -35,7 +35,7 @@ export class Application {
     path: string,
     { user = this.user, value }: { readonly user?: string; readonly value?: string } = {},
   ): Promise<{ readonly status: number; readonly text: string }> {
-    const tls = { ca: this.#machines.pathOn(admin, '/root/shop/ca.crt'), name: id };
+    const tls = { ca: this.#machines.download(admin, '/root/shop/ca.crt'), name: id };
     const token = this.#machines.read(admin, `/root/shop/${user}.token`).trim();
     const reply = await requestNode(
       { host: this.#machines.hostOf(id), port: 9001, tls },

@@ -53,7 +53,7 @@ export class MigrationRunbook {
       await this.machines.run(await this.#loseTwoMasters(), 'systemctl start mini-dynamo');
     },
     'connect by Sentinel': async () => {
-      copyFileSync(this.machines.pathOn(admin, '/root/shop/ca.crt'), join(this.#shop.folder, 'ca.crt'));
+      copyFileSync(this.machines.download(admin, '/root/shop/ca.crt'), join(this.#shop.folder, 'ca.crt'));
       await this.#shop.stop();
       await this.#startShop('sentinel-connections.mjs', { REDIS_PASSWORD: this.#guide.token });
       await this.#shop.check();

@@ -1,28 +1,37 @@
-/** Runs the runbooks for an upgrade and its rollback on a cluster that was installed from the package of an earlier release. */
+/**
+ * Runs the runbooks for an upgrade to the archive and its rollback, on a cluster that npm installed from the package of an earlier release.
+ * Then restores that cluster onto machines without Node.
+ */
 
 import assert from 'node:assert/strict';
-import { copyFileSync } from 'node:fs';
 
 import manifest from '../../../package.json' with { type: 'json' };
 import { latestLevel } from '../../../src/core/ring/cluster-level.ts';
 import { eventually } from '../../support/wait.ts';
 import { Application } from './application.ts';
-import { admin, Machines } from './machines.ts';
+import { admin, readMainPid, wipeMachine, type MachineFactory, type Machines } from './machines.ts';
 import { readCodeBlocks } from './manual.ts';
 
 const ids = ['store-1', 'store-2', 'store-3'];
+const unitPath = '/etc/systemd/system/mini-dynamo.service';
 
 export class ReleaseRunbook {
-  readonly machines = new Machines(ids);
-  readonly #app = new Application(this.machines);
+  readonly machines: Machines;
+  readonly #app: Application;
   readonly #upgrading = readCodeBlocks('operations/runbooks.md', 'Upgrade', 2);
   readonly #rollingBack = readCodeBlocks('operations/runbooks.md', 'Roll back an upgrade', 3);
   #former = { version: '', level: 0 };
+  #unit = '';
   #backedUp: readonly string[] = [];
 
-  constructor(packages: { readonly present: string; readonly former: string }) {
-    copyFileSync(packages.present, this.machines.pathOn(admin, '/root/mini-dynamo.tgz'));
-    copyFileSync(packages.former, this.machines.pathOn(admin, '/root/mini-dynamo-old.tgz'));
+  constructor(
+    createMachines: MachineFactory,
+    packages: { readonly present: string; readonly former: string },
+  ) {
+    this.machines = createMachines(ids);
+    this.#app = new Application(this.machines);
+    this.machines.upload(admin, { from: packages.present, to: '/root/mini-dynamo.tgz' });
+    this.machines.upload(admin, { from: packages.former, to: '/root/mini-dynamo-old.tgz' });
   }
 
   readonly stages: Readonly<Record<string, () => Promise<void>>> = {
@@ -30,12 +39,19 @@ export class ReleaseRunbook {
     'upgrade a machine, and roll back': () => this.#turnBack(),
     upgrade: () => this.#upgrade(),
     'roll back to the backup': () => this.#restore(),
+    'restore onto machines without Node': () => this.#restoreOntoNewMachines(),
   };
 
-  /** The machines' folders come from the present `init`, which not every release has. */
+  /** The folder comes from the earlier release if its `init` writes `install-all.sh`, and otherwise from the present one. */
   async #goLive(): Promise<void> {
     const [init = '', install = ''] = readCodeBlocks('operations/production.md', 'Install', 3);
-    await this.machines.run(admin, `${init}npm install --global mini-dynamo-old.tgz`);
+    for (const id of [admin, ...ids]) await this.machines.installNode(id);
+    const installFormer = 'npm install --global ./mini-dynamo-old.tgz';
+    await this.machines.run(
+      admin,
+      `${installFormer}
+      if tar -tzf mini-dynamo-old.tgz package/deploy/install-all.sh; then ${init.replace(/.*\n/, '')}else ${init}${installFormer}; fi`,
+    );
     // Releases before level 6 know no partitioner.
     await this.machines.run(
       admin,
@@ -51,6 +67,7 @@ export class ReleaseRunbook {
       assert.ok(level > 1);
       return { version, level };
     });
+    this.#unit = this.machines.read('store-1', unitPath);
     this.#backedUp = this.#app.acknowledged;
     await eventually(() => this.#type(this.#upgrading[0]));
   }
@@ -79,6 +96,23 @@ export class ReleaseRunbook {
     assert.equal(await this.#app.read('store-1', later), undefined);
   }
 
+  async #restoreOntoNewMachines(): Promise<void> {
+    const [restore = '', start = '', install = ''] = readCodeBlocks(
+      'operations/runbooks.md',
+      'Restore the whole cluster',
+      3,
+    );
+    const [init = ''] = readCodeBlocks('operations/production.md', 'Install', 3);
+    await eventually(() => this.#type('mini-dynamo backup /var/backups/shop --keep 7'));
+    for (const id of ids) await this.machines.run(id, wipeMachine);
+    for (const id of [admin, ...ids]) await this.machines.removeNode(id);
+    await this.machines.run(admin, init.split('\n')[0] ?? '');
+    assert.doesNotMatch(await this.#type(`exec 2>&1\n${install}`), /Warning: systemd|not found/);
+    await this.#type(restore);
+    await this.#type(start);
+    await this.#expect({ version: manifest.version, level: latestLevel });
+  }
+
   /** Waits until all nodes run a version at a level, and reads every acknowledged key. */
   async #expect({ version, level }: { readonly version: string; readonly level: number }): Promise<void> {
     await eventually(async () => {
@@ -89,6 +123,12 @@ export class ReleaseRunbook {
       );
     });
     await this.#app.check(ids);
+    assert.equal(this.machines.read('store-1', unitPath), this.#unit);
+    const node = await this.machines.run(
+      'store-1',
+      `readlink /proc/${await readMainPid(this.machines, 'store-1')}/exe`,
+    );
+    assert.equal(node.endsWith('/runtime/bin/node\n'), version === manifest.version, node);
   }
 
   #type(block = ''): Promise<string> {

@@ -1,122 +1,57 @@
-/**
- * Emulated machines on which the commands in the operations manual run. Each has a network namespace and a root directory with its own
- * `/etc`, `/var`, `/root` and `/usr/local`. The host's `/usr` is mounted read-only. The scripts in `stand-ins` replace programs that cannot
- * run there, such as `systemctl` and `ssh`.
- *
- * Must run as root inside isolated namespaces (`network-namespace.ts`). The machines are removed when those namespaces are destroyed.
- */
+/** The machines on which the commands in the operations manual run: emulated ones, or real ones that the caller names. */
 
-import { execFile, execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 
-import { shellQuote } from '../../../src/program/command-line.ts';
-import { FaultNetwork } from '../faults/fault-network.ts';
 import { waitTimeoutMs } from '../wait-timeout.ts';
 
 /** The machine from which an operator reaches the others. */
 export const admin = 'admin';
+export const applicationMachine = 'app-1';
 
-const repository = join(import.meta.dirname, '../../..');
-const environment = { HOME: '/root', PATH: '/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin' };
-
-export class Machines {
-  readonly #ids: readonly string[];
-  readonly #network: FaultNetwork;
-
-  /** Machines can resolve each other as `<id>` and as `<id>.<domain>`. */
-  constructor(ids: readonly string[], domain = 'example.org') {
-    this.#ids = ids;
-    this.#network = new FaultNetwork(ids);
-    const hosts = ['127.0.0.1 localhost', ...ids.map((id) => `${this.hostOf(id)} ${id}.${domain} ${id}`)];
-    const script = [
-      'umask 022',
-      ...[...ids, admin].flatMap((id) => rootCommands(this.pathOn(id, ''), hosts)),
-      ...ids.map((id) => `ln -s ${id} /run/machines/${this.hostOf(id)}`),
-      ...['/run/machines', '/run/netns'].flatMap((path) => [
-        `mkdir ${this.pathOn(admin, path)}`,
-        `mount --rbind ${path} ${this.pathOn(admin, path)}`,
-      ]),
-    ];
-    execFileSync('sh', ['-ec', script.join('\n')], { env: environment });
-  }
-
-  hostOf(id: string): string {
-    return this.#network.hostOf(id);
-  }
-
-  /** Translates a path on machine `id` to a path that this process can open. */
-  pathOn(id: string, path: string): string {
-    return `${id === admin ? '/run/admin' : `/run/machines/${id}`}${path}`;
-  }
-
-  read(id: string, path: string): string {
-    return readFileSync(this.pathOn(id, path), 'utf8');
-  }
-
+/** All machines start without Node and npm. The one of the application has HAProxy. */
+export interface Machines {
+  hostOf(id: string): string;
   /** Runs shell commands as root in the home directory, and returns their output. Rejects as soon as a command fails. */
-  async run(id: string, commands: string): Promise<string> {
-    const enter = id === admin ? [] : this.#network.commandOf(id);
-    const [program = '', ...words] = [
-      ...enter,
-      'chroot',
-      this.pathOn(id, ''),
-      'sh',
-      '-ec',
-      `cd\n${commands}`,
-    ];
-    try {
-      return (await promisify(execFile)(program, words, { env: environment, timeout: 2 * waitTimeoutMs }))
-        .stdout;
-    } catch (error) {
-      const { stdout = '', stderr = '' } = error as { readonly stdout?: string; readonly stderr?: string };
-      throw new Error(`failed on ${id}:\n${commands}\n${stdout}${stderr}`, { cause: error });
-    }
-  }
-
-  /** Sets the machine's network link. While it is down, it drops all packets. */
-  setLink(id: string, state: 'up' | 'down'): void {
-    execFileSync('ip', ['link', 'set', id, state], { env: environment });
-  }
-
+  run(id: string, commands: string): Promise<string>;
+  read(id: string, path: string): string;
+  /** A path that this process can open, with the present content of a machine's file. */
+  download(id: string, path: string): string;
+  upload(id: string, paths: { readonly from: string; readonly to: string }): void;
+  /** Installs Node and npm. */
+  installNode(id: string): Promise<void>;
+  removeNode(id: string): Promise<void>;
+  /** Makes a machine unreachable for good. */
+  lose(id: string): Promise<void>;
   /** The last lines that each machine has logged. */
-  logs(): string {
-    return this.#ids
-      .map((id) => `--- ${id}\n${this.read(id, '/var/log/journal').split('\n').slice(-25).join('\n')}`)
-      .join('\n');
-  }
+  logs(): string;
 }
 
-/** Commands that build the root directory of a machine. */
-function rootCommands(root: string, hosts: readonly string[]): readonly string[] {
-  const own =
-    'dev etc/cron.d etc/systemd/system opt/dependencies proc root run tmp usr var/backups var/lib var/log';
-  // Earlier releases depend on these.
-  const dependencies = ['commander'].map((name) => shellQuote(join(repository, 'node_modules', name)));
-  return [
-    `mkdir -p ${root}`,
-    `cd ${root}`,
-    `mkdir -p ${own}`,
-    'chmod 700 root',
-    'chmod 1777 tmp',
-    'for name in usr bin sbin lib lib64; do',
-    '  if [ -L /$name ]; then cp -P /$name .',
-    '  elif [ -d /$name ]; then mkdir -p $name; mount --bind /$name $name; mount -o remount,bind,ro $name; fi',
-    'done',
-    'mount --rbind /dev dev',
-    'mount --rbind /proc proc',
-    'mount -t tmpfs -o mode=755 tmpfs usr/local',
-    'mkdir usr/local/bin',
-    `install -m 755 ${shellQuote(join(import.meta.dirname, 'stand-ins'))}/* usr/local/bin`,
-    'touch usr/local/bin/node var/log/journal',
-    `mount --bind ${shellQuote(process.execPath)} usr/local/bin/node`,
-    'mount -o remount,bind,ro usr/local/bin/node',
-    `cp -rL ${dependencies.join(' ')} opt/dependencies`,
-    'chmod -R a+rX opt',
-    'echo root:x:0:0::/root:/bin/sh > etc/passwd',
-    'echo root:x:0: > etc/group',
-    `printf '%s\\n' ${hosts.map((line) => shellQuote(line)).join(' ')} > etc/hosts`,
-    "echo 'hosts: files' > etc/nsswitch.conf",
-  ];
+/** Creates the machines with these ids, and the admin machine. The manual gives the nth of them the address 10.0.0.n. */
+export type MachineFactory = (ids: readonly string[]) => Machines;
+
+/** Kills a machine's node, and keeps systemd from restarting it. */
+export const killNode = 'systemctl kill --signal KILL mini-dynamo; systemctl stop mini-dynamo';
+
+/** Kills a machine's node, and removes its configuration, its data and the program. */
+export const wipeMachine = `${killNode}
+systemctl disable mini-dynamo
+rm -r /etc/mini-dynamo /etc/systemd/system/mini-dynamo.service /var/lib/mini-dynamo*
+rm -rf store-? mini-dynamo*.tgz /usr/local/bin/mini-dynamo /usr/local/lib/node_modules/mini-dynamo`;
+
+export async function readMainPid(machines: Machines, id: string, unit = 'mini-dynamo'): Promise<string> {
+  return (await machines.run(id, `systemctl show --property MainPID --value ${unit}`)).trim();
+}
+
+/** Runs `commands` by a program that gives them a shell on machine `id`. */
+export async function runOnMachine(
+  [program = '', ...words]: readonly string[],
+  { id, commands, env }: { readonly id: string; readonly commands: string; readonly env: NodeJS.ProcessEnv },
+): Promise<string> {
+  try {
+    return (await promisify(execFile)(program, words, { env, timeout: 2 * waitTimeoutMs })).stdout;
+  } catch (error) {
+    const { stdout = '', stderr = '' } = error as { readonly stdout?: string; readonly stderr?: string };
+    throw new Error(`failed on ${id}:\n${commands}\n${stdout}${stderr}`, { cause: error });
+  }
 }

@@ -2,21 +2,19 @@
 
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
-import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 import { pinnedRedisFolder } from '../../../scripts/test/environment.mjs';
 import { eventually } from '../../support/wait.ts';
-import { serverPath } from '../failover/documented-proxies.ts';
 import { patientTiming } from '../wait-timeout.ts';
-import { admin, Machines } from './machines.ts';
+import { EmulatedMachines } from './emulated-machines.ts';
+import { admin, applicationMachine, killNode } from './machines.ts';
 import { readCodeBlocks } from './manual.ts';
 
 const page = 'guides/migrating-from-redis.md';
 const ids = ['store-1', 'store-2', 'store-3'];
 const [create = '', enter = '', addGroup = ''] = readCodeBlocks(page, '2. Create the cluster', 3);
 
-export const applicationMachine = 'app-1';
 export const applicationHost = '10.0.0.5';
 /** The argument of `nsenter` that gives a program the network of the application's machine. */
 export const enterApplicationMachine = `--net=/run/netns/${applicationMachine}`;
@@ -24,13 +22,12 @@ export const enterApplicationMachine = `--net=/run/netns/${applicationMachine}`;
 export const addGroupCommand = addGroup;
 
 export class MigrationGuide {
-  readonly machines = new Machines([...ids, 'old', applicationMachine]);
+  readonly machines = new EmulatedMachines([...ids, 'old', applicationMachine]);
   /** Resolves to the output of `follow` when it exits with status 0. */
   #following = Promise.resolve('');
 
   constructor(packageFile: string) {
-    copyFileSync(packageFile, this.machines.pathOn(admin, '/root/mini-dynamo.tgz'));
-    copyFileSync(serverPath('haproxy'), this.machines.pathOn(applicationMachine, '/usr/local/bin/haproxy'));
+    this.machines.upload(admin, { from: packageFile, to: '/root/mini-dynamo.tgz' });
   }
 
   get token(): string {
@@ -123,7 +120,7 @@ export class MigrationGuide {
   }
 
   async #kill(id: string): Promise<void> {
-    await this.machines.run(id, 'systemctl kill --signal KILL mini-dynamo');
+    await this.machines.run(id, killNode);
   }
 
   async #waitForLag(pattern: RegExp): Promise<void> {

@@ -6,23 +6,33 @@
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
-import { copyFileSync, readdirSync, statSync } from 'node:fs';
 import { connect } from 'node:tls';
 
 import { eventually } from '../../support/wait.ts';
 import { Application } from './application.ts';
-import { admin, Machines } from './machines.ts';
+import {
+  admin,
+  applicationMachine,
+  killNode,
+  readMainPid,
+  wipeMachine,
+  type MachineFactory,
+  type Machines,
+} from './machines.ts';
 import { readCodeBlocks, planAndApply } from './manual.ts';
 
 const ids = ['store-1', 'store-2', 'store-3', 'store-4', 'store-5'];
 
 export class MachineRunbook {
-  readonly machines = new Machines(ids);
-  readonly #app = new Application(this.machines);
+  readonly machines: Machines;
+  readonly #app: Application;
   #members = ids.slice(0, 3);
 
-  constructor(packageFile: string) {
-    copyFileSync(packageFile, this.machines.pathOn(admin, '/root/mini-dynamo.tgz'));
+  constructor(createMachines: MachineFactory, archive: string) {
+    // The sixth machine only lends its address to the folder that is installed on the wrong machine.
+    this.machines = createMachines([...ids, applicationMachine]);
+    this.#app = new Application(this.machines);
+    this.machines.upload(admin, { from: archive, to: '/root/mini-dynamo.tgz' });
   }
 
   /** The runbooks by name, in execution order. */
@@ -45,20 +55,23 @@ export class MachineRunbook {
     const [init = '', install = '', put = ''] = readCodeBlocks('operations/production.md', 'Install', 3);
     const lines = (block: string): readonly string[] => block.trim().split('\n');
     assert.ok(lines(init + install + put).length <= 10);
+    for (const id of [admin, ...ids])
+      await assert.rejects(machines.run(id, 'node --version || npm --version'));
     const printed = await machines.run(admin, init);
     for (const line of lines(install + put))
       assert.ok(printed.includes(`  ${line}\n`), `init prints ${line}`);
     await machines.run(admin, install);
     await eventually(() => machines.run(admin, put));
     assert.equal(await this.#app.read('store-3', 'greeting'), 'hello');
-    await eventually(async () =>
-      assert.match(await machines.run('store-1', 'cat /var/log/journal'), /master\.changed/),
-    );
-    const [user] =
-      /^Uid:\s+(\d+)/m.exec(machines.read('store-1', `/proc/${this.#pidOn('store-1')}/status`))?.slice(1) ??
-      [];
-    assert.equal(await this.#sentinelRole('10.0.0.1'), 'sentinel');
+    await this.#waitForLog('store-1', /master\.changed/);
+    const pid = await readMainPid(machines, 'store-1');
+    const [user] = /^Uid:\s+(\d+)/m.exec(machines.read('store-1', `/proc/${pid}/status`))?.slice(1) ?? [];
+    assert.equal(await this.#sentinelRole(machines.hostOf('store-1')), 'sentinel');
     assert.ok(Number(user) > 0, 'the node runs as an unprivileged user');
+    await machines.run(
+      admin,
+      "sed -i -e '1i # rotated: in May' -e '$a # MINI_DYNAMO_USER=admin:old' shop/admin.env",
+    );
     const [status = '', backups = ''] = readCodeBlocks('operations/production.md', 'Backups and alerts', 2);
     await eventually(async () => {
       const table = await machines.run(admin, status);
@@ -85,15 +98,14 @@ export class MachineRunbook {
         `scp -r ${folder} ../mini-dynamo.tgz root@store-4:\nssh root@store-4 sh ${folder}/install.sh mini-dynamo.tgz`,
       );
     await this.#type('mini-dynamo init . --add store-4=10.0.0.4 store-6=10.0.0.6');
-    await assert.rejects(install('store-6'), /does not have the address 10\.0\.0\.6.*#undo-an-installation/);
+    await assert.rejects(install('store-6'), /does not have the address [\d.]+ .*#undo-an-installation/);
     await assert.rejects(install('store-4'), /belongs to another node.*#undo-an-installation/);
     // On a slow machine, the wrong node may not have joined yet.
     await eventually(async () => assert.match(await this.#type('mini-dynamo members'), /^store-6 /m));
     assert.match(await this.#type(undo), /^store-4 is running/m);
     await eventually(() => this.#app.write('store-4'));
     await eventually(() => this.#type(remove));
-    const all = '/etc/mini-dynamo /etc/systemd/system/* /var/lib/mini-dynamo* /root/*';
-    await this.machines.run('store-4', `systemctl stop mini-dynamo; rm -r ${all}`);
+    await this.machines.run('store-4', wipeMachine);
     await this.#type('rm -r store-4');
   }
 
@@ -118,8 +130,8 @@ export class MachineRunbook {
       4,
     );
     const staying = this.#members.filter((id) => id !== 'store-3');
-    await this.machines.run('store-3', 'systemctl kill --signal KILL mini-dynamo');
-    this.machines.setLink('store-3', 'down');
+    await this.machines.run('store-3', killNode);
+    await this.machines.lose('store-3');
     await this.#app.writingDuring(staying, async () => {
       await this.#type(install);
       await this.#change({ plan, apply }, [...staying, 'store-5']);
@@ -137,8 +149,7 @@ export class MachineRunbook {
 
   async #reinstall(): Promise<void> {
     const [install = ''] = readCodeBlocks('operations/runbooks.md', 'Reinstall a machine', 1);
-    const all = '/etc/mini-dynamo /etc/systemd/system/* /var/lib/mini-dynamo /usr/local/lib /root/*';
-    await this.machines.run('store-2', `systemctl kill --signal KILL mini-dynamo; rm -r ${all}`);
+    await this.machines.run('store-2', wipeMachine);
     const others = this.#members.filter((id) => id !== 'store-2');
     await this.#app.writingDuring(others, () => this.#type(install));
     await this.#app.check([...others, 'store-2']);
@@ -148,7 +159,7 @@ export class MachineRunbook {
     const [restore = '', start = ''] = readCodeBlocks(
       'operations/runbooks.md',
       'Restore the whole cluster',
-      2,
+      3,
     );
     const [variables = '', job = ''] = this.machines.read(admin, '/etc/cron.d/mini-dynamo').split('\n');
     const [, nightly] = /^(?:\S+ ){5}root (.*)$/.exec(job) ?? [];
@@ -162,16 +173,12 @@ export class MachineRunbook {
     this.#app.acknowledged = saved;
     await this.#app.check(this.#members);
     assert.equal(await this.#app.read('store-1', later), undefined);
-    const data = this.machines.pathOn('store-4', '/var/lib/mini-dynamo');
-    const ofRoot = readdirSync(data).filter(
-      (name) => statSync(`${data}/${name}`, { throwIfNoEntry: false })?.uid === 0,
-    );
-    assert.deepEqual(ofRoot, []);
+    assert.equal(await this.machines.run('store-4', 'find /var/lib/mini-dynamo/ -maxdepth 1 -user root'), '');
   }
 
   async #rotate(): Promise<void> {
     const [rotate = ''] = readCodeBlocks('operations/runbooks.md', 'Rotate certificates', 1);
-    const pids = this.#members.map((id) => this.#pidOn(id));
+    const pids = await this.#readPids();
     const issued = (id: string): string =>
       new X509Certificate(this.machines.read(admin, `/root/shop/${id}/${id}.crt`)).serialNumber;
     const before = this.#members.map(issued);
@@ -179,14 +186,9 @@ export class MachineRunbook {
     for (const id of this.#members) {
       assert.ok(!before.includes(issued(id)));
       await eventually(async () => assert.equal(await this.#servedSerial(id), issued(id)));
-      await eventually(() =>
-        Promise.resolve(assert.match(this.machines.read(id, '/var/log/journal'), /peer-tls\.reloaded/)),
-      );
+      await this.#waitForLog(id, /peer-tls\.reloaded/);
     }
-    assert.deepEqual(
-      this.#members.map((id) => this.#pidOn(id)),
-      pids,
-    );
+    assert.deepEqual(await this.#readPids(), pids);
   }
 
   async #replaceAuthority(): Promise<void> {
@@ -243,7 +245,10 @@ export class MachineRunbook {
   async #upgrade(): Promise<void> {
     const [backup = '', upgrade = ''] = readCodeBlocks('operations/runbooks.md', 'Upgrade', 2);
     const renumber = `sed -i 's/^  "version": ".*"/  "version": "99.0.0"/' package/package.json`;
-    await this.machines.run(admin, `tar -xf mini-dynamo.tgz\n${renumber}\ntar -cf mini-dynamo.tgz package`);
+    await this.machines.run(
+      admin,
+      `tar -xf mini-dynamo.tgz\n${renumber}\ntar -c package | gzip -1 > mini-dynamo.tgz\nrm -r package`,
+    );
     await this.#app.writingDuring(this.#members, async () => {
       await eventually(() => this.#type(backup));
       await this.#type(upgrade);
@@ -270,8 +275,14 @@ export class MachineRunbook {
     this.#members = members;
   }
 
-  #pidOn(id: string): string {
-    return this.machines.read(id, '/run/service/main').trim();
+  #readPids(): Promise<readonly string[]> {
+    return Promise.all(this.#members.map((id) => readMainPid(this.machines, id)));
+  }
+
+  #waitForLog(id: string, pattern: RegExp): Promise<void> {
+    return eventually(async () =>
+      assert.match(await this.machines.run(id, 'journalctl --unit mini-dynamo'), pattern),
+    );
   }
 
   /** The time of the last backup, computed as in the alert rule: the latest timestamp that any node reports. */

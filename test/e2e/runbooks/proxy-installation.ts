@@ -3,8 +3,9 @@
 import assert from 'node:assert/strict';
 
 import { eventually } from '../../support/wait.ts';
+import { applicationMachine } from './machines.ts';
 import { readCodeBlocks } from './manual.ts';
-import { applicationMachine, type MigrationGuide } from './migration-guide.ts';
+import type { MigrationGuide } from './migration-guide.ts';
 
 const installed = '/etc/mini-dynamo-proxy';
 

@@ -1,23 +1,24 @@
 /** Runs the runbook that raises `n`, on a cluster that was installed on one or two machines. */
 
 import assert from 'node:assert/strict';
-import { copyFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 
 import { eventually } from '../../support/wait.ts';
 import { Application } from './application.ts';
-import { admin, Machines } from './machines.ts';
+import { EmulatedMachines } from './emulated-machines.ts';
+import { admin, killNode } from './machines.ts';
 import { planAndApply, readCodeBlocks } from './manual.ts';
 
 const ids = ['store-1', 'store-2', 'store-3'];
 
 export class GrowthRunbook {
-  readonly machines = new Machines(ids);
+  readonly machines = new EmulatedMachines(ids);
   readonly #app = new Application(this.machines);
   readonly #blocks = readCodeBlocks('operations/runbooks.md', 'Grow to three copies', 4);
   readonly #founders: readonly string[];
 
   constructor(packageFile: string, founderCount: number) {
-    copyFileSync(packageFile, this.machines.pathOn(admin, '/root/mini-dynamo.tgz'));
+    this.machines.upload(admin, { from: packageFile, to: '/root/mini-dynamo.tgz' });
     this.#founders = ids.slice(0, founderCount);
   }
 
@@ -73,7 +74,7 @@ export class GrowthRunbook {
 
   async #loseFirst(): Promise<void> {
     await this.#app.check(ids);
-    await this.machines.run('store-1', 'systemctl kill --signal KILL mini-dynamo');
+    await this.machines.run('store-1', killNode);
     await eventually(() => this.#app.write('store-2'));
     for (const key of this.#app.acknowledged) assert.equal(await this.#app.read('store-3', key), key);
     assert.equal(await this.#app.read('store-3', encodeURIComponent('{cart}7')), 'grouped');
