@@ -64,6 +64,10 @@ const refusals: Readonly<Record<string, readonly [prepare: string, message: RegE
     "pack 2 x64 'echo node: error while loading shared libraries: libatomic.so.1: cannot open shared object file >&2; exit 127'",
     /needs libatomic\. Run "apt-get install libatomic1"/,
   ],
+  'an npm package on a machine without npm': [
+    'pack 2; [ ! -e /usr/bin/npm ] || mount --bind /dev/null /usr/bin/npm',
+    /contains no Node, and this machine has no npm\. Use an archive/,
+  ],
   'an old glibc': [
     "pack 2 x64 'echo version GLIBC_2.28 not found >&2; exit 1'",
     /GLIBC_2\.28 not found\n.*needs glibc 2\.28/,
