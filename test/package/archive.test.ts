@@ -90,6 +90,18 @@ describe('the archive', { skip: withoutLinux }, () => {
     );
   });
 
+  test("falls back to the machine's Node where its own cannot run, as after an installation by npm", () => {
+    mkdirSync(inFolder('broken/bin'), { recursive: true });
+    run('cp', ['package/bin/mini-dynamo.mjs', 'broken/bin'], folder);
+    writeFileSync(inFolder('broken/bin/node'), '#!/bin/sh\necho "$@"\n', { mode: 0o755 });
+    const { stdout, stderr } = spawnSync('mini-dynamo.mjs', ['two words'], {
+      env: { PATH: inFolder('broken/bin') },
+      encoding: 'utf8',
+    });
+    assert.equal(stdout, `${inFolder('broken/bin/mini-dynamo.mjs')} two words\n`);
+    assert.match(stderr, /runtime\/bin\/node/);
+  });
+
   test('has the licences of Node and of every tracing package', () => {
     assert.match(
       readFileSync(inFolder('package/runtime/LICENSE'), 'utf8'),

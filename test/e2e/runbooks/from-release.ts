@@ -103,7 +103,9 @@ export class ReleaseRunbook {
       3,
     );
     const [init = ''] = readCodeBlocks('operations/production.md', 'Install', 3);
-    await eventually(() => this.#type('mini-dynamo backup /var/backups/shop --keep 7'));
+    await eventually(() =>
+      this.#type('mkdir -p /var/backups/shop; mini-dynamo backup /var/backups/shop/latest'),
+    );
     for (const id of ids) await this.machines.run(id, wipeMachine);
     for (const id of [admin, ...ids]) await this.machines.removeNode(id);
     await this.machines.run(admin, init.split('\n')[0] ?? '');
