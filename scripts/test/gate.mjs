@@ -11,7 +11,10 @@ import { listSuite } from './suites.mjs';
 const listedFiles = {
   'released data': ['test/e2e/released-data.test.ts', 'src/server/classic-level/conversion.test.ts'],
   'the installed package': ['test/package/published.test.ts'],
-  'the archive on a machine without Node': ['test/package/archive.test.ts'],
+  'the archive on a machine without Node': [
+    'test/package/archive.test.ts',
+    'test/deploy/install-package.test.ts',
+  ],
   'a rolling upgrade from the last release': ['test/e2e/upgrade.test.ts'],
   'the proxy with a killed node': ['test/e2e/proxy-failover.test.ts'],
   'a page of the console in a browser': ['test/e2e/console-ring.test.ts'],

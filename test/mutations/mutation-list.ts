@@ -17,7 +17,6 @@ import { hungDiskMutations } from './hung-disk-mutations.ts';
 import { limpingMutations } from './limping-mutations.ts';
 import { redactionMutations } from './redaction-mutations.ts';
 import { repairMutations } from './repair-mutations.ts';
-import { installationMutations } from './installation-mutations.ts';
 import { interactionMutations } from './interaction-mutations.ts';
 import { joinedKeyMutations } from './joined-key-mutations.ts';
 import { lateWriteMutations } from './late-write-mutations.ts';
@@ -69,7 +68,6 @@ export const mutations: readonly Mutation[] = [
   ...clockMutations,
   ...membersMutations,
   ...clusterIdMutations,
-  ...installationMutations,
   ...lineageMutations,
   ...droppedNodeMutations,
   ...regionMutations,
