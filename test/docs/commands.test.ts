@@ -17,7 +17,7 @@ const pages = globSync(
   },
 )
   .map((page) => page.replaceAll(path.sep, '/'))
-  .filter((page) => page !== 'CHANGELOG.md');
+  .filter((page) => page !== 'CHANGELOG.md' && page !== 'docs/operations/older-releases.md');
 
 interface Written {
   readonly page: string;

@@ -13,7 +13,7 @@ export const remedies = {
   splitValue: 'Split a large value over several keys, and use only those that you need.',
   readInPages: 'Read a large collection in pages.',
   splitScript: 'Split long scripts into smaller calls, so that other requests can run in between.',
-  useOneNode: 'Connect these clients through Sentinel, and so to one node.',
+  useOneNode: 'Connect these clients to one node, through the proxy or Sentinel.',
   addGroup: 'Add a key group',
   declareKeys: 'Pass all keys of the script in KEYS.',
   ownConnection: 'Give urgent requests their own connection, unless they depend on earlier ones.',

@@ -114,7 +114,10 @@ test('before a login exactly the documented commands are answered', async (conte
   ]);
   const queries = ['masters', 'master', 'get-master-addr-by-name', 'sentinels', 'replicas', 'slaves'];
   assert.deepEqual(open, ['hello', 'quit', 'reset', 'auth', ...queries.map((arg) => `sentinel ${arg}`)]);
-  const page = readFileSync(new URL('../../../../docs/reference/redis-commands.md', import.meta.url), 'utf8');
+  const page = readFileSync(
+    new URL('../../../../docs/reference/redis-cluster-and-sentinel.md', import.meta.url),
+    'utf8',
+  );
   for (const arg of queries) {
     assert.match(await harness.call('SENTINEL', arg, ...(arg === 'masters' ? [] : ['any'])), /^\*/);
     assert.ok(page.includes(`\`${arg.toUpperCase()}`), arg);
