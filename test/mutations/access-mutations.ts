@@ -51,7 +51,7 @@ export const accessMutations: readonly Mutation[] = [
   },
   {
     name: 'access-plain-lane',
-    guarantee: 'the HTTP fast path authenticates users too',
+    guarantee: 'the HTTP direct path authenticates users too',
     file: 'src/frontends/http/http-server.ts',
     find: 'if (users === undefined) return keyHandler.handle(exchange, target);',
     replace: 'if (users !== undefined) return keyHandler.handle(exchange, target);',

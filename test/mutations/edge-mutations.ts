@@ -159,7 +159,7 @@ export const edgeMutations: readonly Mutation[] = [
   {
     name: 'plain-body-budget',
     guarantee: 'a body that arrives in one packet with its headers is refused at the limit too',
-    file: 'src/frontends/http/connection/fast-path.ts',
+    file: 'src/frontends/http/connection/direct-connection.ts',
     find: 'load.bodyBytes > bodyBytesInFlightMax',
     replace: 'false',
     tests: ['src/frontends/http/connection/body-reader.test.ts'],
@@ -167,10 +167,10 @@ export const edgeMutations: readonly Mutation[] = [
   {
     name: 'plain-request-ends-with-its-packet',
     guarantee: 'input that may not be exactly one complete request is left to node:http',
-    file: 'src/frontends/http/connection/fast-path-request.ts',
+    file: 'src/frontends/http/connection/direct-request.ts',
     find: 'packet.length - bodyStart !== this.#bodyBytes',
     replace: 'packet.length - bodyStart < this.#bodyBytes',
-    tests: ['src/frontends/http/connection/fast-path-request.test.ts'],
+    tests: ['src/frontends/http/connection/direct-request.test.ts'],
   },
   {
     name: 'body-budget',

@@ -5,7 +5,7 @@ import type { GatewayClient } from '../operations/redis-gateway.ts';
 import type { ClientPresence } from '../../replica/requests/admission/departed-clients.ts';
 
 const nameLengthMax = 64;
-/** Keyed by a request's headers object, which a connection on the fast path reuses between requests. */
+/** Keyed by a request's headers object, which a connection on the direct path reuses between requests. */
 const programNames = new WeakMap<IncomingHttpHeaders, string>();
 
 /** The name in `X-Client-Name`, or else the program in `User-Agent`; empty if neither identifies the client. */

@@ -3,7 +3,7 @@
  *
  * The frontend does not listen on a port itself. The caller's listener inspects the first bytes of a connection, puts them back with
  * `unshift`, and passes the socket to `accept`. That listener must set `allowHalfOpen: true`, as `node:http` does. A connection starts on
- * the fast path for ordinary requests (`fast-path.ts`) and moves to `node:http` at the first request that the fast path cannot parse.
+ * the direct path for ordinary requests (`direct-connection.ts`) and moves to `node:http` at the first request that the direct path cannot parse.
  */
 
 import type { Server } from 'node:http';
@@ -135,7 +135,7 @@ export function createHttpFrontend(options: {
   const keyHandler = new KeyHandler({ ...store, load, bodyLimits, tracing: config.tracing });
   routeForwardedRequests({ store, history, redis: config.redis }, keyHandler, replyBudget);
   const replyRecorder = new ReplyRecorder(history, node.partitioner, config.redis);
-  const batches = { serve: serveFastPath, replyRecorder };
+  const batches = { serve: serveDirectly, replyRecorder };
   const router = new Router({ ...settings, node, store, batches, load, observer, bodyBytesInFlightMax });
 
   function serve(exchange: ClientReply): void {
@@ -169,7 +169,7 @@ export function createHttpFrontend(options: {
     admitRequest(access, users, { exchange, target, permission, serve: serveAs });
   }
 
-  function serveFastPath(exchange: KeyRequestContext, url: string): void {
+  function serveDirectly(exchange: KeyRequestContext, url: string): void {
     const target = parseTargetOrRefuse(exchange, url);
     if (target === undefined) return;
     const { users } = access;
@@ -201,7 +201,7 @@ export function createHttpFrontend(options: {
       serve,
     },
     timeouts,
-    { serve: serveFastPath, ...bodyLimits },
+    { serve: serveDirectly, ...bodyLimits },
   );
 
   async function stop(): Promise<void> {

@@ -143,7 +143,7 @@ function textToJson(text: BinaryText): string {
 }
 
 function toDisplayText(text: BinaryText): string {
-  // Fast path: ASCII needs no decoding.
+  // ASCII needs no decoding.
   if (!/[\x80-\xff]/.test(text) && !text.startsWith('base64:')) return text;
   return toPropertyName(Buffer.from(text, 'latin1'));
 }

@@ -50,7 +50,7 @@ test('the client library in each runtime', { skip }, async (t) => {
         assert.deepEqual(report.calls, ['héllo', '', false, 1_000_000, 2, 3, 4, 'watched', 'published']);
         assert.deepEqual(report.redirected, ['value', 'value']);
       });
-      await runtime.test('reads take the fast path', () => {
+      await runtime.test('reads take the direct path', () => {
         assert.deepEqual(new Set(report.areReadsFast), new Set([true]));
       });
       await runtime.test('a plain fetch may write by GET, unlike a browser', () => {

@@ -6,14 +6,14 @@ import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 
-import { FastPathRequestReader } from '../../../src/frontends/http/connection/fast-path-request.ts';
+import { DirectRequestReader } from '../../../src/frontends/http/connection/direct-request.ts';
 import { waitTimeoutMs } from '../wait-timeout.ts';
 import type { ApplicationInput, ApplicationReport, WriteName } from './application.ts';
 import { hosts, listen, networkFaults, startFaultyServer, trustedCa } from './network-faults.ts';
 import { lanAddress, lanNodePort, loopbackNodePort, servePrivateNetwork } from './private-network.ts';
 
 export interface RuntimeReport extends Omit<ApplicationReport, 'cases'> {
-  /** For each read of a key, whether the fast path takes it. */
+  /** For each read of a key, whether the direct path takes it. */
   readonly areReadsFast: readonly boolean[];
   /** For each fault, the outcome of each kind of write. It ends in a count if the write was sent more than once. */
   readonly outcomes: Readonly<Record<string, readonly string[]>>;
@@ -36,7 +36,7 @@ async function runApplication(
   const areReadsFast: boolean[] = [];
   const nodeUrl = await startProxy((packet) => {
     if (packet.toString('latin1').startsWith('GET /kv/'))
-      areReadsFast.push(new FastPathRequestReader().read(packet) !== undefined);
+      areReadsFast.push(new DirectRequestReader().read(packet) !== undefined);
   });
   const cases = await Promise.all(
     Object.entries(networkFaults).flatMap(([name, fault]) =>

@@ -4,7 +4,7 @@ import { buildRequest, startHarness } from '../../../../test/support/frontends/t
 import { createAccess } from '../../../../test/support/access/known-users.ts';
 import { parseOrigin } from './cors.ts';
 import { checkCrossOrigin, isLoopbackName, mayBeForged } from './cross-origin-guard.ts';
-import { FastPathRequestReader } from '../connection/fast-path-request.ts';
+import { DirectRequestReader } from '../connection/direct-request.ts';
 
 type Headers = Readonly<Record<string, string>>;
 
@@ -87,9 +87,9 @@ test("a GET from Node's fetch is not forged, with or without Sec-Fetch-Mode", ()
   assert.ok(mayBeForged('GET', { ...nodeFetch, 'user-agent': 'node-webkit' }));
 });
 
-test('a request that may come from a browser never takes the fast path', () => {
+test('a request that may come from a browser never takes the direct path', () => {
   const reads = (headers: string): boolean =>
-    new FastPathRequestReader().read(Buffer.from(`GET /kv/a HTTP/1.1\r\nHost: h\r\n${headers}\r\n`)) !==
+    new DirectRequestReader().read(Buffer.from(`GET /kv/a HTTP/1.1\r\nHost: h\r\n${headers}\r\n`)) !==
     undefined;
   assert.ok(reads('Accept-Language: *\r\nSec-Fetch-Mode: cors\r\n'), 'fetch of Node');
   for (const headers of [

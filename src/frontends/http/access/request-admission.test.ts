@@ -1,4 +1,4 @@
-/** Tests HTTP permissions, on the fast path and through `node:http`. */
+/** Tests HTTP permissions, on the direct path and through `node:http`. */
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';

@@ -13,7 +13,7 @@ import { ClientConnection, type ConnectionContext } from './client-connection.ts
 import { ClientReply } from './client-reply.ts';
 import type { ErrorReply } from './error-reply.ts';
 import { createServer } from './node-http.ts';
-import { FastPathConnection, type FastPathOptions } from './fast-path.ts';
+import { DirectConnection, type DirectConnectionOptions } from './direct-connection.ts';
 import { formatExactSize } from '../../../core/text/format-size.ts';
 import { DepartureTimer } from '../../operations/departure-timer.ts';
 import { acceptWaitMsOf } from '../../operations/listen-backlog.ts';
@@ -59,13 +59,13 @@ export interface GuardedServer {
 }
 
 /**
- * Creates a server that enforces the limits. Simple `/kv` requests take the fast path (fast-path.ts) to `fastPath.serve`. Any other request
+ * Creates a server that enforces the limits. Simple `/kv` requests take the direct path (direct-connection.ts) to `direct.serve`. Any other request
  * moves its connection to `node:http` permanently. From then on, the connection's requests go to `context.serve`, in order.
  */
 export function createGuardedServer(
   context: ConnectionContext,
   timeouts: HttpTimeouts,
-  fastPath: Pick<FastPathOptions, 'serve' | 'bodyBytesMax' | 'bodyBytesInFlightMax'>,
+  direct: Pick<DirectConnectionOptions, 'serve' | 'bodyBytesMax' | 'bodyBytesInFlightMax'>,
 ): GuardedServer {
   const server: Server = createServer({
     ServerResponse: ClientReply,
@@ -83,7 +83,7 @@ export function createGuardedServer(
   server.timeout = context.limits.stallMs;
   // Do not limit the number of headers, because `node:http` would silently drop the excess. Their total size is already limited.
   server.maxHeadersCount = 0;
-  const connections = new Set<ClientConnection | FastPathConnection>();
+  const connections = new Set<ClientConnection | DirectConnection>();
   let onAllClosed: (() => void) | undefined;
   let isClosed = false;
   const connectionsBySocket = new WeakMap<object, ClientConnection>();
@@ -96,7 +96,7 @@ export function createGuardedServer(
     socket.setNoDelay(true);
     socket.on('close', () => unregister(connection));
   });
-  function unregister(connection: ClientConnection | FastPathConnection): void {
+  function unregister(connection: ClientConnection | DirectConnection): void {
     connections.delete(connection);
     if (connections.size === 0) onAllClosed?.();
   }
@@ -105,18 +105,18 @@ export function createGuardedServer(
       socket.destroy();
       return;
     }
-    const fastConnection = new FastPathConnection(socket, {
-      ...fastPath,
+    const directConnection = new DirectConnection(socket, {
+      ...direct,
       context,
       departure: departureTimerOf(socket, context),
       keepAliveMs: timeouts.keepAliveMs,
       onHandOver: () => {
         server.emit('connection', socket);
-        unregister(fastConnection);
+        unregister(directConnection);
       },
     });
-    connections.add(fastConnection);
-    socket.on('close', () => unregister(fastConnection));
+    connections.add(directConnection);
+    socket.on('close', () => unregister(directConnection));
   }
   const accept = (request: IncomingMessage, reply: ClientReply): void => {
     connectionsBySocket.get(request.socket)?.accept(reply);
@@ -176,7 +176,7 @@ export function createGuardedServer(
 
 const departureTimers = new WeakMap<Socket, DepartureTimer>();
 
-/** A connection keeps its timer when it moves from the fast path to `node:http`. */
+/** A connection keeps its timer when it moves from the direct path to `node:http`. */
 function departureTimerOf(socket: Socket, { stalls }: ConnectionContext): DepartureTimer {
   const timer =
     departureTimers.get(socket) ??

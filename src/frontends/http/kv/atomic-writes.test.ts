@@ -46,7 +46,7 @@ test('a conditional write applies only if its condition holds, and reports the c
   ];
   for (const [key, condition, isMet] of conditions) {
     for (const method of ['PUT', 'DELETE']) {
-      // The second goes through `node:http`, the first through the fast path.
+      // The second goes through `node:http`, the first through the direct path.
       for (const lane of [{}, { 'X-Other': '1' }]) {
         node.records.clear();
         for (const [name, record] of start) node.records.set(name, record);

@@ -298,7 +298,7 @@ test('a proxy may cache only values, and must revalidate them', async (t) => {
     ['GET', '/kv/a', {}, 200, 'no-cache'],
     ['HEAD', '/kv/a', {}, 200, 'no-cache'],
     ['GET', '/kv/a', known, 304, 'no-cache'],
-    // These go through `node:http`, the others through the fast path.
+    // These go through `node:http`, the others through the direct path.
     ['GET', '/kv/a', { ...known, 'X-Other': '1' }, 304, 'no-cache'],
     ['GET', '/kv/a', { 'X-Other': '1' }, 200, 'no-cache'],
     ['GET', '/kv/b', { 'X-Other': '1' }, 404, 'no-store'],

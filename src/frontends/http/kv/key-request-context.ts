@@ -1,6 +1,6 @@
 /**
  * The interface through which the handler reads a `/kv` request and sends its reply. A request arrives either through `node:http` or
- * directly from the socket (`fast-path.ts`).
+ * directly from the socket (`direct-connection.ts`).
  */
 
 import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';

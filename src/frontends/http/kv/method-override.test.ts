@@ -23,7 +23,7 @@ test('the method is removed from any position, and the key and the other paramet
 
 test('only a POST stands for another method, and only for one PUT or DELETE', async (t) => {
   const { port } = await startHarness(t);
-  // An unusual header takes a request off the fast path.
+  // An unusual header takes a request off the direct path.
   for (const headers of [{}, { 'X-Unusual': '1' }]) {
     const send = async (method: string, query: string): Promise<number> =>
       (await fetch(`http://127.0.0.1:${port}/kv/k${query}`, { method, headers })).status;

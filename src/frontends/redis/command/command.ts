@@ -169,10 +169,10 @@ export interface Command extends CommandSpec, Partial<Handlers> {
    */
   readonly mergeMode?: 'sum' | 'list' | 'all';
   /**
-   * Enables a fast path. If `args` has exactly this length, the call is a plain read or write of the key `args[1]`, and the connection
+   * If `args` has exactly this length, the call is a plain read or write of the key `args[1]`, and the connection
    * passes it straight to the store.
    */
-  readonly fastPathArgCount?: number;
+  readonly plainArgCount?: number;
   /**
    * Whether a pipelined call may start while earlier calls on the same key are in flight. Such calls are queued, and run in order as one
    * batch.

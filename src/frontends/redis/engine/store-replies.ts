@@ -74,7 +74,7 @@ export function readToReply(outcome: ReadOutcome): Reply {
   }
 }
 
-/** Whether a read found a string. As a fast path, a value without a content type is always a string. */
+/** Whether a read found a string. A value without a content type is always a string. */
 function isString(outcome: Extract<ReadOutcome, { readonly kind: 'found' }>): boolean {
   if (outcome.record !== undefined && !hasContentType(outcome.record)) return true;
   return detectKind(outcome.version) === 'string';

@@ -39,7 +39,7 @@ export const setCommand: Command = defineCommand(
   {
     isPipelineBarrier: (args) => args.length > 3 && args.slice(3).some((arg) => toKeyword(arg) === 'get'),
     isBlind: (args) => isBlind(parseSetOptions(args)),
-    fastPathArgCount: 3,
+    plainArgCount: 3,
     onKey: set,
   },
 );

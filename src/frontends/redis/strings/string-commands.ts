@@ -24,7 +24,7 @@ export const stringCommands: readonly Command[] = [
     'string readonly fast 1.0.0',
     'Returns the value of a key, read from R replicas.',
     {
-      fastPathArgCount: 2,
+      plainArgCount: 2,
       onKey: stringReply,
     },
   ),

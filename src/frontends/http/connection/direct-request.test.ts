@@ -4,12 +4,12 @@ import { createServer, type IncomingHttpHeaders } from 'node:http';
 import { connect, type AddressInfo } from 'node:net';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
-import { FastPathRequestReader } from './fast-path-request.ts';
+import { DirectRequestReader } from './direct-request.ts';
 
 const get = 'GET /kv/a HTTP/1.1\r\nHost: h\r\n\r\n';
 
-function read(text: string): ReturnType<FastPathRequestReader['read']> {
-  return new FastPathRequestReader().read(Buffer.from(text, 'latin1'));
+function read(text: string): ReturnType<DirectRequestReader['read']> {
+  return new DirectRequestReader().read(Buffer.from(text, 'latin1'));
 }
 
 describe('plain requests', () => {
@@ -57,8 +57,8 @@ describe('plain requests', () => {
   }
 
   test('a repeated header block is reused, and a different block is parsed again', () => {
-    const reader = new FastPathRequestReader();
-    const put = (length: number, body: string): ReturnType<FastPathRequestReader['read']> =>
+    const reader = new DirectRequestReader();
+    const put = (length: number, body: string): ReturnType<DirectRequestReader['read']> =>
       reader.read(Buffer.from(`PUT /kv/a HTTP/1.1\r\nHost: h\r\nContent-Length: ${length}\r\n\r\n${body}`));
     for (let round = 0; round < 3; round++) {
       assert.equal(put(2, 'hi')?.body.length, 2);
@@ -70,7 +70,7 @@ describe('plain requests', () => {
     assert.equal(put(1, 'x')?.body.length, 1, 'a declined block is not remembered');
   });
 
-  test('node:http parses every request of the fast path the same way, as one request [slow]', async () => {
+  test('node:http parses every request of the direct path the same way, as one request [slow]', async () => {
     const seen: {
       method?: string | undefined;
       url?: string | undefined;

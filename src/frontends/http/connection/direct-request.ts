@@ -1,5 +1,5 @@
 /**
- * Parses "ordinary" requests for the fast path: a complete `/kv` request in a single packet, with only well-known headers. Almost all
+ * Parses "ordinary" requests for the direct path: a complete `/kv` request in a single packet, with only well-known headers. Almost all
  * client traffic has this form.
  *
  * This is not a general HTTP parser and must not become one. It declines anything unusual: a body split across packets, a transfer coding,
@@ -9,7 +9,7 @@
  *
  * Clients repeat their headers from request to request, so the last parsed header block is cached and reused.
  *
- * Add each new request header of `/kv` to the known headers, or its requests will miss the fast path. Never add a header that changes
+ * Add each new request header of `/kv` to the known headers, or its requests will miss the direct path. Never add a header that changes
  * message framing, because that would allow request smuggling (RFC 9112, §11.2).
  */
 
@@ -19,7 +19,7 @@ import { mayBeBrowser } from '../access/cross-origin-guard.ts';
 import { parseMethodOverride } from '../kv/method-override.ts';
 import { isValidHost } from './request-framing.ts';
 
-export interface FastPathRequest {
+export interface DirectRequest {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
   /** The request target from the request line; it starts with `/kv/`. */
   readonly target: string;
@@ -35,7 +35,7 @@ const headerLinePattern = /^([A-Za-z0-9-]+):[ \t]*([\x20-\x7e]*?)[ \t]*$/;
 const lengthPattern = /^\d{1,9}$/;
 
 /**
- * The headers allowed on the fast path. They affect neither framing nor connection lifetime, except for `connection`, `content-length` and
+ * The headers allowed on the direct path. They affect neither framing nor connection lifetime, except for `connection`, `content-length` and
  * `host`, whose values are checked separately.
  */
 const allowedHeaders: ReadonlySet<string> = new Set([
@@ -68,15 +68,15 @@ const allowedHeaders: ReadonlySet<string> = new Set([
   'x-unless-newer-than',
 ]);
 
-/** Parses fast-path requests. Each connection needs its own reader, because the reader caches the last header block. */
-export class FastPathRequestReader {
+/** Parses direct requests. Each connection needs its own reader, because the reader caches the last header block. */
+export class DirectRequestReader {
   #headerBlock = '';
   #headers: IncomingHttpHeaders = {};
   #bodyBytes = 0;
   #isCached = false;
 
-  /** Parses the packet as exactly one fast-path request. Returns undefined if the packet contains anything else. */
-  read(packet: Buffer): FastPathRequest | undefined {
+  /** Parses the packet as exactly one direct request. Returns undefined if the packet contains anything else. */
+  read(packet: Buffer): DirectRequest | undefined {
     const end = packet.indexOf(headEnd);
     if (end < 0 || end > clientLimits.httpHeaderBytesMax) return undefined;
     const head = packet.toString('latin1', 0, end + 2);
@@ -120,7 +120,7 @@ export class FastPathRequestReader {
   }
 }
 
-function parseMethod(head: string): FastPathRequest['method'] | undefined {
+function parseMethod(head: string): DirectRequest['method'] | undefined {
   if (head.startsWith('GET /kv/')) return 'GET';
   if (head.startsWith('PUT /kv/')) return 'PUT';
   if (head.startsWith('DELETE /kv/')) return 'DELETE';

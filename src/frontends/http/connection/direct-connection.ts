@@ -1,8 +1,8 @@
 /**
- * The fast path for `/kv` requests. It parses requests directly from a connection's packets and writes replies to the socket, which avoids
+ * The direct path for `/kv` requests. It parses requests directly from a connection's packets and writes replies to the socket, which avoids
  * the objects that `node:http` allocates per request. In measurements, this halves what a small GET costs on the coordinator.
  *
- * It serves one request at a time, and only the simple requests that `fast-path-request.ts` accepts. Any other packet moves the connection
+ * It serves one request at a time, and only the simple requests that `direct-request.ts` accepts. Any other packet moves the connection
  * to `node:http` permanently, once the current reply has been written. So `node:http` handles pipelining, large and chunked bodies,
  * `Expect`, other routes, and all malformed input.
  *
@@ -29,10 +29,10 @@ import { refuseNotApplied, renderError, type ErrorReply } from './error-reply.ts
 import type { IncomingBody, KeyRequestContext } from '../kv/key-request-context.ts';
 import { parseDeadlineMs } from '../kv/key-headers.ts';
 import { STATUS_CODES } from './node-http.ts';
-import { FastPathRequestReader, type FastPathRequest } from './fast-path-request.ts';
+import { DirectRequestReader, type DirectRequest } from './direct-request.ts';
 import type { DepartureTimer } from '../../operations/departure-timer.ts';
 
-export interface FastPathOptions {
+export interface DirectConnectionOptions {
   readonly context: Pick<ConnectionContext, 'limits' | 'load' | 'observer' | 'replyRecorder' | 'replyBudget'>;
   readonly bodyBytesMax: number;
   readonly bodyBytesInFlightMax: number;
@@ -44,14 +44,14 @@ export interface FastPathOptions {
   readonly onHandOver: (socket: Socket) => void;
 }
 
-export class FastPathConnection {
+export class DirectConnection {
   readonly account: ReplyAccount;
   readonly departure: DepartureTimer;
   readonly #stallTimer: ReadStallTimer;
   readonly #socket: Socket;
-  readonly #options: FastPathOptions;
-  readonly #reader = new FastPathRequestReader();
-  #exchange: FastPathExchange | undefined;
+  readonly #options: DirectConnectionOptions;
+  readonly #reader = new DirectRequestReader();
+  #exchange: DirectExchange | undefined;
   /** Whether a packet has arrived that needs `node:http`. The connection is handed over once the current reply is flushed. */
   #needsHandOver = false;
   /** Whether a reply has been written but not flushed yet. */
@@ -63,7 +63,7 @@ export class FastPathConnection {
   #lastUsedMs = Date.now();
   readonly #keepAliveHeaders: string;
 
-  constructor(socket: Socket, options: FastPathOptions) {
+  constructor(socket: Socket, options: DirectConnectionOptions) {
     this.#socket = socket;
     this.#options = options;
     this.departure = options.departure;
@@ -101,13 +101,13 @@ export class FastPathConnection {
   }
 
   /** Whether this request is still running and its client still connected. */
-  isServing(exchange: FastPathExchange): boolean {
+  isServing(exchange: DirectExchange): boolean {
     return this.#exchange === exchange && !this.#isHalfClosed;
   }
 
   /** Sends the reply, which may be an error. Sends nothing unless `exchange` is the running request. */
   sendReply(
-    exchange: FastPathExchange,
+    exchange: DirectExchange,
     { status, headers, body }: RenderedResponse,
     failure: ErrorReply | undefined,
   ): void {
@@ -179,10 +179,10 @@ export class FastPathConnection {
     else this.departure.onReadingPaused();
   };
 
-  #run(request: FastPathRequest): void {
+  #run(request: DirectRequest): void {
     const { context, bodyBytesInFlightMax, serve } = this.#options;
     const { load } = context;
-    const exchange = new FastPathExchange(this, request);
+    const exchange = new DirectExchange(this, request);
     this.#exchange = exchange;
     this.departure.onIdleInput(exchange.startedAtMs);
     load.requests++;
@@ -261,7 +261,7 @@ interface RenderedResponse {
 }
 
 /** One request and its reply. */
-class FastPathExchange implements KeyRequestContext {
+class DirectExchange implements KeyRequestContext {
   user: User | undefined = undefined;
   token: Token | undefined = undefined;
   isRecorded = false;
@@ -269,10 +269,10 @@ class FastPathExchange implements KeyRequestContext {
   activeReservation: Reservation | undefined = undefined;
   readonly startedAtMs = performance.now();
   #timeline: RequestTimeline | undefined;
-  readonly #connection: FastPathConnection;
-  readonly #request: FastPathRequest;
+  readonly #connection: DirectConnection;
+  readonly #request: DirectRequest;
 
-  constructor(connection: FastPathConnection, request: FastPathRequest) {
+  constructor(connection: DirectConnection, request: DirectRequest) {
     this.#connection = connection;
     this.#request = request;
   }
@@ -314,7 +314,7 @@ class FastPathExchange implements KeyRequestContext {
   }
 
   receiveBody(): IncomingBody {
-    assert(false, 'receiveBody must not be called on the fast path; use bufferedBody');
+    assert(false, 'receiveBody must not be called on the direct path; use bufferedBody');
   }
 
   get timeline(): RequestTimeline {
