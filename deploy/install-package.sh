@@ -96,9 +96,11 @@ install_archive() {
 }
 
 install_with_npm() {
-  clean_up
   command -v npm > /dev/null ||
     refuse "$package contains no Node, and this machine has no npm. Use an archive, or install Node with npm."
+  # npm only warns about an old Node. Other errors do not count, since early releases run only with their dependencies.
+  problem=$(node "$work/package/$launcher" --version 2>&1) || case $problem in *'needs Node'*) refuse "$problem" ;; esac
+  clean_up
   # With another prefix, npm would leave the archive's program in front of its own.
   [ ! -e "$folder/$runtime" ] || set -- --prefix "$prefix"
   npm install --global --no-audit --no-fund "$@" "$package"

@@ -40,7 +40,10 @@ install_package() {
   if [ -n "$installer" ]; then
     sh -c "$installer" install-package.sh "$package"
   elif command -v npm > /dev/null; then
-    npm install --global --no-audit --no-fund "$package"
+    # With another prefix, npm would leave the archive's program in front of its own.
+    node=$(find_node)
+    [ "$node" = node ] || set -- --prefix "${node%/lib/node_modules/*}"
+    npm install --global --no-audit --no-fund "$@" "$package"
   else
     fail "$package is not a complete archive, and this machine has no npm. Use mini-dynamo-VERSION-linux-x64.tgz or -arm64.tgz. Nothing was changed."
   fi
@@ -88,6 +91,9 @@ node=$(find_node)
 command -v mini-dynamo > /dev/null || fail "mini-dynamo is not installed: run sh $0 mini-dynamo.tgz"
 service_finds "$node" || grep -qrs PATH= /etc/systemd/system/mini-dynamo.service* mini-dynamo.service ||
   echo 'Warning: systemd will not find node. Install Node outside /root and /home, and link node and npm into /usr/local/bin.' >&2
+case $node in /root/* | /home/*)
+  echo "Warning: the service cannot read ${node%/runtime/*}. Remove it and its links, and run this again." >&2 ;;
+esac
 id mini-dynamo > /dev/null 2>&1 || useradd --system --user-group --no-create-home --shell /usr/sbin/nologin mini-dynamo
 
 mkdir -p "$config"

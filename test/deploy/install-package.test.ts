@@ -68,6 +68,10 @@ const refusals: Readonly<Record<string, readonly [prepare: string, message: RegE
     'pack 2; [ ! -e /usr/bin/npm ] || mount --bind /dev/null /usr/bin/npm',
     /contains no Node, and this machine has no npm\. Use an archive/,
   ],
+  'an npm package on a machine whose Node is too old': [
+    "pack 2; stand_in npm 'exit 0'; stand_in node 'echo mini-dynamo needs Node 20.16 or newer. >&2; exit 1'",
+    /needs Node 20\.16/,
+  ],
   'an old glibc': [
     "pack 2 x64 'echo version GLIBC_2.28 not found >&2; exit 1'",
     /GLIBC_2\.28 not found\n.*needs glibc 2\.28/,

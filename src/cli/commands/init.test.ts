@@ -73,6 +73,8 @@ test(
     const three = ['a=10.0.0.1', 'b=10.0.0.2', 'c=10.0.0.3'];
     assert.match(init('four', ...three, 'd=10.0.0.4'), advice);
     assert.equal(init('shop', ...three), '');
+    init('small', 'a=10.0.0.1');
+    assert.doesNotMatch(init('small', '--add', 'b=10.0.0.2'), /quorumMode/);
     assert.match(init('shop', '--add', 'd=10.0.0.4'), advice);
     const path = join(cwd, 'shop/nodes.json');
     writeFileSync(path, readFileSync(path, 'utf8').replace('{', '{ "quorumMode": "strict",'));

@@ -40,7 +40,9 @@ export async function formatCopiesAdvice(folder: string): Promise<string | undef
 export async function formatQuorumAdvice(folder: string): Promise<string | undefined> {
   const path = join(folder, 'nodes.json');
   const { quorum, quorumMode } = parseNodesFile(await readJsonText(path, ''), path).config;
-  if (quorumMode === 'strict' || (await listAllEntries(folder)).length <= quorum.n) return undefined;
+  // A cluster with fewer copies is told to raise them instead.
+  const copyCount = Math.max(quorum.n, defaultQuorum.n);
+  if (quorumMode === 'strict' || (await listAllEntries(folder)).length <= copyCount) return undefined;
   return (
     'With more machines than copies, the default quorumMode keeps writes available through fallbacks, but can then give stale reads under ' +
     'partitions or double failures: docs/operations/production.md#sloppy-or-strict-quorums'
