@@ -15,7 +15,7 @@ import { parseArgs } from 'node:util';
 import { waitUntil } from '../src/program/wait-until.ts';
 import { TemporaryCluster } from '../src/testing/temporary-cluster.ts';
 import { areBudgetsEmpty } from './limits/empty-budgets.ts';
-import { bursts, largeValue, sendBurst } from './limits/bursts.ts';
+import { bursts, largeValue, mediumValue, sendBurst } from './limits/bursts.ts';
 import { findOwnCgroup, LimitedNode } from './limits/limited-node.ts';
 
 const { values: options } = parseArgs({
@@ -47,13 +47,11 @@ try {
     limit.bytes < 512 * mebibyte,
     'the warning at the start',
   );
+  const store = async ({ key, bytes }: { key: string; bytes: Buffer<ArrayBuffer> }): Promise<boolean> =>
+    (await fetch(`${url}/kv/${key}?timeout=30000`, { method: 'PUT', body: bytes }).catch(() => undefined))
+      ?.ok === true;
   const storeLargeValue = async (): Promise<boolean> =>
-    (
-      await fetch(`${url}/kv/${largeValue.key}?timeout=30000`, {
-        method: 'PUT',
-        body: largeValue.bytes,
-      }).catch(() => undefined)
-    )?.ok === true;
+    (await store(mediumValue)) && (await store(largeValue));
   assert.ok(await storeLargeValue(), 'a large write before the bursts');
 
   console.log('| burst | connections | pipelines served | drained in, s | peak RSS of each node, MiB |');

@@ -18,8 +18,9 @@ export interface Burst {
 
 type Pipeline = Burst['pipelines'][number];
 
-/** The value that the readers read. */
+/** The values that the readers read. */
 export const largeValue = { key: 'large', bytes: Buffer.alloc(8e6, 'x') } as const;
+export const mediumValue = { key: 'medium', bytes: largeValue.bytes.subarray(0, 1e6) } as const;
 
 /** The pause before a client connects again, as after a refusal. */
 const backoffMs = 500;
@@ -46,6 +47,7 @@ const put: Pipeline = (key) => [
   largeValue.bytes.subarray(0, 2e6),
 ];
 const get: Pipeline = () => [`GET ${largeValue.key}\r\n`.repeat(20), quit];
+const mediumGet: Pipeline = () => [`GET ${mediumValue.key}\r\n`.repeat(20), quit];
 const mget: Pipeline = () => [`MGET ${largeValue.key} missing\r\n`.repeat(20), quit];
 const httpGet: Pipeline = () => [httpRequest(`GET /kv/${largeValue.key}`).repeat(20), close];
 
@@ -57,17 +59,18 @@ export const bursts: readonly Burst[] = [
   { name: 'abandoned SET and PUT', connections: 100, pipelines: [write('SET', 2e6), put], resets: true },
   { name: 'GETSET of 2 MB', connections: 100, pipelines: [write('GETSET', 2e6)] },
   { name: 'MULTI of 4 MB', connections: 50, pipelines: [transaction] },
+  { name: 'pipelined GET of 1 MB', connections: 400, pipelines: [mediumGet] },
   { name: 'pipelined GET of 8 MB', connections: 400, pipelines: [get] },
   { name: 'pipelined MGET of 8 MB', connections: 400, pipelines: [mget] },
   { name: 'pipelined HTTP GET of 8 MB', connections: 400, pipelines: [httpGet] },
-  { name: 'SET, PUT and GET together', connections: 150, pipelines: [write('SET', 2e6), put, get] },
+  { name: 'SET, PUT and GET of 8 MB together', connections: 150, pipelines: [write('SET', 2e6), put, get] },
   {
     name: 'SET with a frozen replica',
     connections: 100,
     pipelines: [write('SET', 2e6)],
     freezesReplica: true,
   },
-  { name: 'GET with a frozen replica', connections: 400, pipelines: [get], freezesReplica: true },
+  { name: 'GET of 8 MB with a frozen replica', connections: 400, pipelines: [get], freezesReplica: true },
 ];
 
 /** Sends pipeline after pipeline, each on a new connection, until `signal` aborts. Resolves to how many began with a successful reply. */
