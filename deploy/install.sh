@@ -37,13 +37,13 @@ service_finds() (
 # A package contains its installer, unless it is from release 0.10.0 or older.
 install_package() {
   installer=$(tar -xzOf "$package" package/deploy/install-package.sh 2> /dev/null) || true
+  # Only the installed archive's installer knows its prefix, and checks that the machine's Node can replace its own.
+  node=$(find_node)
+  [ -n "$installer" ] || [ "$node" = node ] || installer=$(cat "${node%/runtime/*}/deploy/install-package.sh")
   if [ -n "$installer" ]; then
     sh -c "$installer" install-package.sh "$package"
   elif command -v npm > /dev/null; then
-    # With another prefix, npm would leave the archive's program in front of its own.
-    node=$(find_node)
-    [ "$node" = node ] || set -- --prefix "${node%/lib/node_modules/*}"
-    npm install --global --no-audit --no-fund "$@" "$package"
+    npm install --global --no-audit --no-fund "$package"
   else
     fail "$package is not a complete archive, and this machine has no npm. Use mini-dynamo-VERSION-linux-x64.tgz or -arm64.tgz. Nothing was changed."
   fi
