@@ -86,16 +86,21 @@ test('a half-close counts only near the end of the held input [slow]', () =>
     assert.equal(client.session.isDisconnected, true);
   }));
 
-test('a half-closed pipeline runs beyond a command that could block, but does not', () =>
-  withLoading({ pipelineMax: 4 }, async ({ world, sendUnread, countWrites }) => {
-    const { client, replies } = await sendUnread([['XREAD', 'STREAMS', 's', '0'], ...createWrites(30)]);
-    client.halfClose();
-    await world.sleep(second);
-    client.resumeReading();
-    await world.sleep(100);
-    assert.equal(client.session?.isDisconnected, false);
-    assert.deepEqual([(await replies).slice(1), await countWrites()], [countTo(30), 30]);
-  }));
+for (const command of [
+  ['XREAD', 'STREAMS', 's', '0'],
+  ['BLPOP', 'jobs', '0'],
+] as const)
+  test(`a half-closed pipeline runs beyond ${command[0]} if that does not block`, () =>
+    withLoading({ pipelineMax: 4 }, async ({ world, connect, sendUnread, countWrites }) => {
+      await connect().call(['RPUSH', 'jobs', 'job']);
+      const { client, replies } = await sendUnread([command, ...createWrites(30)]);
+      client.halfClose();
+      await world.sleep(second);
+      client.resumeReading();
+      await world.sleep(100);
+      assert.equal(client.session?.isDisconnected, false);
+      assert.deepEqual([(await replies).slice(1), await countWrites()], [countTo(30), 30]);
+    }));
 
 test('the held commands of a client that has left never run', () =>
   withLoading({}, async ({ world, sendUnread, countWrites, readHeldBytes }) => {

@@ -54,6 +54,7 @@ export class Waiter implements SessionWaiter {
   readonly queues = new Map<WaiterQueue, number>();
   /** Whether a queue has a pop in flight for this client. Other queues skip the client in the meantime. */
   isPopping = false;
+  isBlocked = false;
   readonly skippedQueues = new Set<WaiterQueue>();
   /** The index of the last key that may serve the client so far. */
   triedKeyIndex = 0;
@@ -522,6 +523,8 @@ export class BlockedClients {
         if (waiter.hasReplied) return;
       }
     }
+    waiter.isBlocked = true;
+    waiter.session.onBlocked();
     if (timeoutMs === 0) return;
     const elapsedMs = Math.max(0, wallNow() - startedAtMs);
     this.#scheduleTimeout(waiter, Math.max(0, timeoutMs - elapsedMs));

@@ -254,9 +254,11 @@ async function sendBlocking(
     controller.abort();
   };
   session.waiter = {
+    isBlocked: true,
     unblock: cancel,
     onDisconnect: () => cancel(disconnectedReply),
   };
+  session.onBlocked();
   // The client may have disconnected while an earlier command was in flight.
   if (session.isDisconnected) return [disconnectedReply];
   const { access } = session.server;
