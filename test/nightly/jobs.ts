@@ -89,8 +89,8 @@ function listFaultJobs({ seed, folder }: JobOptions): readonly Job[] {
       { minutesMax: 30, needsRoot: true },
       {
         'containers/256': `${containers} --limit 256 --only '^SET of 2 MB'`,
-        // The sizing rule asks for 2 GiB with values over 1 MB.
-        'containers/512': `${containers} --limit 512 --only '^(?!.* of 8 MB)'`,
+        // The sizing rule asks for 2 GiB with values or transactions over 1 MB.
+        'containers/512': `${containers} --limit 512 --only '^(?!.* of [48] MB)'`,
         'containers/2048': `${containers} --limit 2048 --seconds 45`,
       },
     ),
