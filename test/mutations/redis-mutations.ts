@@ -4,7 +4,6 @@ import type { Mutation } from './mutation.ts';
 
 const stories = 'src/frontends/redis/redis-stories.test.ts';
 const connections = 'src/frontends/redis/connection/redis-connection.test.ts';
-const plain = 'src/frontends/redis/protocol/plain-command.test.ts';
 const parsing = 'src/frontends/redis/protocol/request-parser.test.ts';
 const collections = 'src/frontends/values/collection-codec.test.ts';
 const scripts = 'src/frontends/redis/scripts/scripts.test.ts';
@@ -202,22 +201,6 @@ export const redisMutations: readonly Mutation[] = [
     find: 'if (existing !== undefined) return existing.handle;',
     replace: 'if (existing !== undefined) return this.#createEntry(storedKey, name, database).handle;',
     tests: ['src/frontends/redis/engine/key-batches.test.ts'],
-  },
-  {
-    name: 'redis-plain-end-checked',
-    guarantee: 'a command takes the shortcut only if its arguments have their declared lengths',
-    file: 'src/frontends/redis/protocol/plain-command.ts',
-    find: 'if (!isLineEnd(chunk, index) || !isLineEnd(chunk, end)) return -1;',
-    replace: '',
-    tests: [plain],
-  },
-  {
-    name: 'redis-plain-limits',
-    guarantee: 'the shortcut for plain commands enforces the limits of the parser',
-    file: 'src/frontends/redis/protocol/plain-command.ts',
-    find: 'if (length > argumentBytesMax || this.requestBytes > requestBytesMax) return -1;',
-    replace: '',
-    tests: [plain],
   },
   {
     name: 'redis-pipeline-bound',

@@ -253,15 +253,15 @@ export class RequestRunner {
   }
 
   /** Whether a plain write may go to another worker: a write to a key group is an atomic update. */
-  #mayRouteToWorker({ plainAccess, source, keyStart, keyLength }: PendingRequest): boolean {
+  #mayRouteToWorker({ plainAccess, source }: PendingRequest): boolean {
     const { node } = this.#session;
     if (node.workers === undefined || plainAccess !== 'write') return false;
-    return node.groupOf(source.subarray(keyStart, keyStart + keyLength)) !== undefined;
+    return node.groupOf(source) !== undefined;
   }
 
   /** Updates the command statistics, and records a slow or failed command. */
   #recordStats(pending: PendingRequest, reply: Reply, replyBytes: number): void {
-    const { name, kind, plainAccess, command, startedAtMs, token, requestBytes } = pending;
+    const { name, kind, command, startedAtMs, token, requestBytes } = pending;
     if (name === undefined || startedAtMs === 0) {
       // The command has not run: it was queued for `EXEC`, or refused.
       if (reply.kind === 'error') recordRejection(this.#session, name, reply);
@@ -272,7 +272,7 @@ export class RequestRunner {
       transaction = this.#barrierTransaction;
       this.#barrierTransaction = undefined;
     }
-    const isWrite = plainAccess === 'write' || command?.flags.includes('write') === true;
+    const isWrite = command?.flags.includes('write') === true;
     const nowMs = this.#session.server.monotonicNow();
     const isBlocking = command?.isBlocking === true;
     if (isBlocking) this.#unblockedAtMs = nowMs;

@@ -11,7 +11,6 @@
 
 import { clientLimits } from '../../client-limits.ts';
 import { splitInlineArguments } from './inline-arguments.ts';
-import { PlainCommandReader } from './plain-command.ts';
 import { argumentOverheadBytes, type RequestLimits } from '../redis-limits.ts';
 import { formatExactSize } from '../../../core/text/format-size.ts';
 
@@ -29,7 +28,6 @@ const unmeteredArgumentsMax = 64;
 
 export class RequestParser {
   readonly #limits: RequestLimits;
-  readonly #plainReader: PlainCommandReader;
   #chunk = emptyBuffer;
   #offset = 0;
   /** The position at which the search for a line ending resumes. It prevents rescanning a line that arrives in many chunks. */
@@ -64,7 +62,6 @@ export class RequestParser {
   constructor(limits: RequestLimits, tryAdmit: (count: number) => boolean = () => true) {
     this.#tryAdmit = tryAdmit;
     this.#limits = limits;
-    this.#plainReader = new PlainCommandReader(limits);
   }
 
   /** The number of bytes buffered for requests that have not been returned yet. */
@@ -87,19 +84,6 @@ export class RequestParser {
         : Buffer.concat([this.#chunk.subarray(this.#offset), chunk]);
     this.#offset = 0;
     if (this.#searchFrom < 0) this.#searchFrom = 0;
-  }
-
-  /**
-   * A shortcut: consumes the next request if it is `GET key` or `SET key value`. The result is valid until the next call. For any other
-   * request it returns undefined, and the caller must use `next`.
-   */
-  nextPlain(): PlainCommandReader | undefined {
-    if (this.#remainingArguments > 0 || this.#offset >= this.#chunk.length) return undefined;
-    if (!this.#plainReader.read(this.#chunk, this.#offset)) return undefined;
-    this.#offset = this.#plainReader.end;
-    this.#searchFrom = this.#offset;
-    this.lastRequestBytes = this.#plainReader.requestBytes;
-    return this.#plainReader;
   }
 
   /**
