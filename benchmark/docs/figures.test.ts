@@ -114,7 +114,7 @@ const passages: Readonly<Record<string, readonly Passage[]>> = {
     [/[\d,]+(?= reads per second)/, formatRate('GET')],
     [/[\d,]+(?= atomic updates \()/, formatRate('INCR')],
     [/[\d.]+ to [\d.]+(?= times as long as on one Redis)/, formatSlowdown(/Sentinel/)],
-    [/[\d.]+ to [\d.]+(?= times if they are spread)/, formatSlowdown(/all nodes/)],
+    [/(?<=spread over all nodes, they take )[\d.]+ to [\d.]+/, formatSlowdown(/all nodes/)],
     [/(?<=pauses a client for up to )\d+/, String(Math.ceil(Math.max(...pauses.map(Number))))],
   ],
   'docs/guides/comparison.md': [[/^\| operation \| mini-dynamo, .*\n(?:\|.*\n)+/m, kvrocksTable]],

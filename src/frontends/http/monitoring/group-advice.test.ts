@@ -74,7 +74,7 @@ test('the advice keeps the existing groups, and states the price and the reversi
   assert.equal(finding?.command, "mini-dynamo settings --groups '{},bull:,q:'");
   assert.match(
     finding.remedy,
-    /Sentinel, and so to one node.*lives on 3 nodes.*cannot be a cache.*restore --merge.*new cluster/,
+    /one node, through the proxy or Sentinel.*lives on 3 nodes.*cannot be a cache.*restore --merge.*new cluster/,
   );
 });
 

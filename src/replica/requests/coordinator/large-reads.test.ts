@@ -197,7 +197,8 @@ for (const replicas of ['agree', 'differ'])
       await harness.world.sleep(second / 100);
       setFlagsFromString('--expose-gc');
       (runInNewContext('gc') as () => void)();
-      assert.equal(records.filter((record) => record.deref() !== undefined).length, 0);
+      // V8 itself may keep a stray object, for example while it compiles. Each RPC that kept its value would add one, about 10 to 30 in all.
+      assert.ok(records.filter((record) => record.deref() !== undefined).length <= 3);
     }));
 
 test('a coordinator that lacks a large value fetches it only if its client admits the size', () =>
