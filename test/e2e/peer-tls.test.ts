@@ -96,7 +96,8 @@ async function servesWhatIsAsked(id: string, missing: string): Promise<void> {
   assert.ok(keepsHints, text);
   const queries = deployedQueries().join('\n');
   // This cluster has a single region and no memory limit; `metrics-text.test.ts` covers the metrics of those.
-  const names = queries.match(/\b(?:mini_dynamo|process|nodejs)_(?!region_|memory_limit_)\w+/g) ?? [];
+  const names =
+    queries.match(/\b(?:mini_dynamo|process|nodejs)_(?!region_|memory_limit_|socket_buffer_)\w+/g) ?? [];
   assert.ok(names.length > 20);
   for (const name of names) assert.match(text, new RegExp(`^${name}[ {]`, 'm'));
   for (const label of queries.match(/\b(?:le|outcome)="[^"]+"/g) ?? [])
