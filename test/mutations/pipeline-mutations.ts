@@ -9,6 +9,7 @@ const connection = 'src/frontends/redis/connection/redis-connection.ts';
 const heldInput = 'src/frontends/redis/connection/held-input.ts';
 const memory = 'src/frontends/redis/connection/connection-memory.ts';
 const longPipelines = ['test/simulation/long-pipelines.test.ts'];
+const halfClosed = ['src/frontends/redis/home/half-closed-pipelines.test.ts'];
 const heldInputTests = ['src/frontends/redis/connection/held-input.test.ts'];
 const connections = ['src/frontends/redis/connection/redis-connection.test.ts'];
 const wakeOrder = ['src/frontends/redis/connection/wake-order.test.ts'];
@@ -368,5 +369,29 @@ export const pipelineMutations: readonly Mutation[] = [
     find: '  isBlocked = false;',
     replace: '  isBlocked = true;',
     tests: longPipelines,
+  },
+  {
+    name: 'half-close-passes-plain-stream-read',
+    guarantee: 'a stream read without `BLOCK` does not end a half-closed pipeline',
+    file: 'src/frontends/redis/command/command.ts',
+    find: "!command.name.startsWith('xread') ||",
+    replace: 'true ||',
+    tests: halfClosed,
+  },
+  {
+    name: 'half-close-passes-a-forwarded-pop',
+    guarantee: 'a forwarded pop that finds an element at once does not end a half-closed pipeline',
+    file: 'src/frontends/redis/home/forward-calls.ts',
+    find: '!session.hasHeldEnd()',
+    replace: 'true',
+    tests: halfClosed,
+  },
+  {
+    name: 'half-close-keeps-forwarded-replies-in-place',
+    guarantee: 'no later reply takes the place of a forwarded pop that gets none',
+    file: 'src/frontends/redis/connection/request-runner.ts',
+    find: 'if (mayBlock(call)) return false;',
+    replace: '',
+    tests: halfClosed,
   },
 ];

@@ -17,6 +17,7 @@ import type { Outbox } from '../pubsub/outbox.ts';
 import type { Reply } from '../protocol/reply.ts';
 import type { Session } from '../session.ts';
 import type { TakeRequest } from '../blocking/take-request.ts';
+import { toKeyword } from './command-args.ts';
 
 /** Runs a command. `args[0]` is the command name as the client sent it. Throws `CommandError` to reject the call. */
 export type CommandHandler = (
@@ -250,6 +251,12 @@ export function extractKeyArguments(
   }
   const keyArgs = args.slice(keys.first, last + 1);
   return keys.step === 1 ? keyArgs : keyArgs.filter((_, index) => index % keys.step === 0);
+}
+
+/** Whether a call may wait for data, outside a transaction. A stream is read without waiting unless `BLOCK` is given. */
+export function mayBlock({ command, args }: Call): boolean {
+  if (!command.isBlocking) return false;
+  return !command.name.startsWith('xread') || args.some((arg) => toKeyword(arg) === 'block');
 }
 
 /** The permission that a call needs. `argument` selects the subcommand. Undefined if the command declares no permission and has no key. */

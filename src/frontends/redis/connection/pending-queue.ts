@@ -1,8 +1,8 @@
 /** The requests of a connection whose replies have not been sent, in the order of those replies. */
 
 import type { ReplyOrder } from '../../memory/reservation.ts';
-import { toKeyword } from '../command/command-args.ts';
-import type { PendingRequest } from './pending-request.ts';
+import { mayBlock } from '../command/command.ts';
+import { toCall, type PendingRequest } from './pending-request.ts';
 
 export class PendingQueue {
   /** The oldest request. */
@@ -19,9 +19,8 @@ export class PendingQueue {
   /** Whether the oldest request is a blocking command that may wait. */
   get mayHeadBlock(): boolean {
     const { head } = this;
-    // A command that `MULTI` has queued has its reply, and a stream is read without waiting unless `BLOCK` is given.
-    if (head?.command?.isBlocking !== true || head.reply !== undefined) return false;
-    return !head.command.name.startsWith('xread') || head.args.some((arg) => toKeyword(arg) === 'block');
+    // A command that `MULTI` has queued has its reply.
+    return head?.command !== undefined && head.reply === undefined && mayBlock(toCall(head));
   }
 
   push(pending: PendingRequest): void {

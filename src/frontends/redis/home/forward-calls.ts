@@ -16,7 +16,7 @@ import {
 } from '../../forwarding/forwarded-message.ts';
 import { waitUntilVisible, type WrittenKey } from '../../forwarding/read-your-writes.ts';
 import { authorizeCall } from '../command/authorize-call.ts';
-import { extractKeys, type Call } from '../command/command.ts';
+import { extractKeys, mayBlock, type Call } from '../command/command.ts';
 import {
   getAbandonedFlushStartMs,
   hasClientGivenUp,
@@ -43,6 +43,7 @@ const integerTypeByte = 0x3a;
 const safeDigitsMax = 15;
 /** The array header that precedes the reply of a one-call transaction. It is the same in RESP2 and RESP3. */
 const singleItemHeader = '*1\r\n';
+const encodedNulls = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((text) => Buffer.from(text));
 /** The timeout for a blocking command, which may wait forever. It is the longest delay that a timer supports. */
 const blockTimeoutMsMax = 2 ** 31 - 1;
 
@@ -51,7 +52,14 @@ const noRights: RequestHeader['rights'] = { name: '', read: [], write: [], isMon
 
 /** Runs a call in another region. */
 export function forwardCall(session: Session, region: string, call: Call): Promise<Reply> {
-  return getForwardingQueue(session).run({ region, calls: [call] });
+  const send = (): Promise<Reply> => getForwardingQueue(session).run({ region, calls: [call] });
+  if (!mayBlock(call) || !session.hasHeldEnd()) return send();
+  // Blocking ends a half-closed pipeline, and the home region does not report whether a call has blocked.
+  return forwardWithoutBlocking(session, region, call).then((reply) => (isNull(reply) ? send() : reply));
+}
+
+function isNull(reply: Reply): boolean {
+  return reply.kind === 'encoded' && encodedNulls.some((bytes) => bytes.equals(reply.value));
 }
 
 /**
@@ -59,7 +67,7 @@ export function forwardCall(session: Session, region: string, call: Call): Promi
  * transaction never block. This needs no protocol support, so it works whichever release the home region runs.
  */
 export async function forwardWithoutBlocking(session: Session, region: string, call: Call): Promise<Reply> {
-  if (!call.command.isBlocking) return await forwardCall(session, region, call);
+  if (!mayBlock(call)) return await forwardCall(session, region, call);
   const reply = await forwardTransaction(session, { region, calls: [call], watched: [] });
   // If the reply is an error instead of an array, the whole transaction was refused.
   return reply.kind === 'encoded' ? toEncodedReply(reply.value.subarray(singleItemHeader.length)) : reply;
@@ -117,15 +125,14 @@ class ForwardingQueue {
     const [first] = this.#waiting;
     const end = this.#waiting.findIndex(
       (operation, index) =>
-        index > 0 && (operation.region !== first?.region || mayBlock(operation) || mayBlock(first)),
+        index > 0 && (operation.region !== first?.region || isBlocking(operation) || isBlocking(first)),
     );
     return this.#waiting.splice(0, end < 0 ? this.#waiting.length : end);
   }
 }
 
-/** Whether a call may block on its keys. */
-function mayBlock({ calls: [call], watched }: ForwardedOperation): boolean {
-  return watched === undefined && call?.command.isBlocking === true;
+function isBlocking({ calls: [call], watched }: ForwardedOperation): boolean {
+  return watched === undefined && call !== undefined && mayBlock(call);
 }
 
 function mayWrite({ calls }: ForwardedOperation): boolean {
@@ -142,7 +149,7 @@ function sendOperations(
   operations: readonly ForwardedOperation[],
 ): Promise<readonly Reply[]> {
   const [first] = operations;
-  return first !== undefined && mayBlock(first)
+  return first !== undefined && isBlocking(first)
     ? sendBlocking(session, operations)
     : sendBatch(session, operations);
 }

@@ -1,0 +1,75 @@
+/** A client that half-closes gets the same replies in a follower region as in the home region of its keys. */
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { second, withTwoRegions } from '../../../../test/support/sim/two-regions.ts';
+import { noReply, type RedisCommand } from '../../../sim/clients/sim-redis-client.ts';
+import { SimRedis } from '../../../sim/clients/sim-redis.ts';
+
+const filler = 'x'.repeat(20_000);
+const entries = [['stream', [['1-1', ['field', 'value']]]]];
+const readGroup: RedisCommand = ['XREADGROUP', 'GROUP', 'workers', 'one', 'STREAMS', 'stream', '>'];
+/** This many writes are held while their client does not read. */
+const longCount = 10;
+
+interface Case {
+  readonly command: RedisCommand;
+  /** The number of writes behind the command. */
+  readonly writeCount: number;
+  /** Undefined if the command ends the pipeline. */
+  readonly reply?: unknown;
+}
+
+const cases: readonly Case[] = [
+  { command: ['BLPOP', 'empty', '0'], writeCount: 2 },
+  { command: ['BLPOP', 'empty', '0'], writeCount: longCount },
+  { command: ['BLMOVE', 'empty', 'done', 'LEFT', 'LEFT', '0'], writeCount: longCount },
+  { command: ['BLPOP', 'jobs', '0'], writeCount: longCount, reply: ['jobs', 'job'] },
+  { command: readGroup, writeCount: 2, reply: entries },
+  { command: readGroup, writeCount: longCount, reply: entries },
+];
+
+for (const { command, writeCount, reply } of cases) {
+  // A short pipeline stays within what a node reads ahead of a blocked command.
+  const field = writeCount === longCount ? filler : 'field';
+  const write: RedisCommand = ['HINCRBY', 'count', field, '1'];
+  const outcome = reply === undefined ? 'ends at' : 'runs beyond';
+  test(`in either region, a half-closed pipeline of ${writeCount} writes ${outcome} ${command.join(' ')}`, () =>
+    withTwoRegions({ partitions: 4 }, async (regions) => {
+      const { eu, us, world } = regions;
+      await regions.join();
+      const redis = new SimRedis(world, { limits: { pipelineMax: 4 } });
+      redis.startAll([...eu.nodes, ...us.nodes]);
+      const nodes = [eu, us].flatMap((region) => region.nodes.slice(0, 1));
+      const home = redis.connect(nodes[0] ?? assert.fail()) ?? assert.fail();
+      for (const node of nodes) {
+        await home.pipeline([
+          ['DEL', 'count', 'jobs', 'stream'],
+          ['RPUSH', 'jobs', 'job'],
+          ['XADD', 'stream', '1-1', 'field', 'value'],
+          ['XGROUP', 'CREATE', 'stream', 'workers', '0'],
+        ]);
+        const client = redis.connect(node) ?? assert.fail();
+        if (writeCount === longCount) {
+          client.stopReading();
+          void client.pipeline(Array.from({ length: 10 }, () => ['ECHO', filler]));
+          await world.sleep(second / 10);
+        }
+        const writes = Array.from({ length: writeCount }, () => write);
+        // The EOF arrives while this command runs.
+        void client.call(['INCR', 'first']);
+        const replies = client.pipeline([command, ...writes]);
+        client.halfClose();
+        await world.sleep(second / 10);
+        client.resumeReading();
+        const expected =
+          reply === undefined
+            ? [noReply, ...writes.map(() => noReply)]
+            : [reply, ...writes.map((_, index) => index + 1)];
+        assert.deepEqual(await replies, expected, node.id);
+        const stored = Number(await home.call(['HGET', 'count', field]));
+        assert.equal(stored, reply === undefined ? 0 : writeCount, node.id);
+      }
+    }));
+}
