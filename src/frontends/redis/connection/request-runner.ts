@@ -7,7 +7,7 @@ import type { RequestExplanation } from '../../../core/latency/request-timeline.
 import type { Tracing } from '../../../ports/tracing.ts';
 import { formatCall } from '../admin/monitors.ts';
 import { authorizeCall } from '../command/authorize-call.ts';
-import { extractKeys, mayBlock, type Command } from '../command/command.ts';
+import { extractKeys, type Command } from '../command/command.ts';
 import { beginSpan, endSpan, withinSpan } from '../command/command-span.ts';
 import { findForwardingRegion } from '../engine/plan.ts';
 import { runCall } from '../engine/run-call.ts';
@@ -68,7 +68,7 @@ export class RequestRunner {
 
   /**
    * Whether a request will be forwarded to another region. Also true for `MULTI` and the commands queued after it, since their transaction
-   * may be forwarded. False for a call that may block: it gets no reply if its client leaves, so no later request may start before it ends.
+   * may be forwarded.
    */
   #needsForwarding(next: PendingRequest): boolean {
     const call = toCall(next);
@@ -78,7 +78,6 @@ export class RequestRunner {
         return call.command.name === 'exec'
           ? transaction.needsForwarding(this.#session)
           : next.kind === requestKinds.queuing;
-      if (mayBlock(call)) return false;
       return call.command.name === 'multi' || findForwardingRegion(this.#session, [call]) !== undefined;
     } catch {
       // The same error will be reported when the request runs.

@@ -52,14 +52,7 @@ const noRights: RequestHeader['rights'] = { name: '', read: [], write: [], isMon
 
 /** Runs a call in another region. */
 export function forwardCall(session: Session, region: string, call: Call): Promise<Reply> {
-  const send = (): Promise<Reply> => getForwardingQueue(session).run({ region, calls: [call] });
-  if (!mayBlock(call) || !session.hasHeldEnd()) return send();
-  // Blocking ends a half-closed pipeline, and the home region does not report whether a call has blocked.
-  return forwardWithoutBlocking(session, region, call).then((reply) => (isNull(reply) ? send() : reply));
-}
-
-function isNull(reply: Reply): boolean {
-  return reply.kind === 'encoded' && encodedNulls.some((bytes) => bytes.equals(reply.value));
+  return getForwardingQueue(session).run({ region, calls: [call] });
 }
 
 /**
@@ -68,8 +61,11 @@ function isNull(reply: Reply): boolean {
  */
 export async function forwardWithoutBlocking(session: Session, region: string, call: Call): Promise<Reply> {
   if (!mayBlock(call)) return await forwardCall(session, region, call);
-  const reply = await forwardTransaction(session, { region, calls: [call], watched: [] });
-  // If the reply is an error instead of an array, the whole transaction was refused.
+  return toOnlyItem(await forwardTransaction(session, { region, calls: [call], watched: [] }));
+}
+
+/** Unwraps the reply of a one-call transaction. If that is an error instead of an array, the whole transaction was refused. */
+function toOnlyItem(reply: Reply): Reply {
   return reply.kind === 'encoded' ? toEncodedReply(reply.value.subarray(singleItemHeader.length)) : reply;
 }
 
@@ -116,6 +112,9 @@ class ForwardingQueue {
       );
       for (const [index, reply] of replies.entries()) operations[index]?.resolve(reply);
       this.#waiting.unshift(...operations.slice(replies.length));
+      // If the client has left during a blocking call, the later calls do not run, as in the home region.
+      if (replies[0] === disconnectedReply && this.#session.isDisconnected)
+        for (const { resolve } of this.#waiting.splice(0)) resolve(disconnectedReply);
     }
     this.#isSending = false;
   }
@@ -144,14 +143,22 @@ function hasFlush({ calls }: ForwardedOperation): boolean {
   return calls.some(({ command }) => command.permissions.get('') === 'flush');
 }
 
-function sendOperations(
+async function sendOperations(
   session: Session,
   operations: readonly ForwardedOperation[],
 ): Promise<readonly Reply[]> {
   const [first] = operations;
-  return first !== undefined && isBlocking(first)
-    ? sendBlocking(session, operations)
-    : sendBatch(session, operations);
+  if (first === undefined || !isBlocking(first)) return await sendBatch(session, operations);
+  // Blocking ends a half-closed pipeline, and the home region does not report whether a call has blocked. So first try it without blocking.
+  if (session.hasHeldEnd()) {
+    const replies = (await sendBatch(session, [{ ...first, watched: [] }])).map(toOnlyItem);
+    if (!replies.some(isNull)) return replies;
+  }
+  return await sendBlocking(session, operations);
+}
+
+function isNull(reply: Reply): boolean {
+  return reply.kind === 'encoded' && encodedNulls.some((bytes) => bytes.equals(reply.value));
 }
 
 /**
