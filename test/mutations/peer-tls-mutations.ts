@@ -101,7 +101,7 @@ export const peerTlsMutations: readonly Mutation[] = [
     guarantee: 'an incomplete TLS handshake times out',
     file: 'src/platform/tls/tls-acceptor.ts',
     find: 'const cancelTimer = this.#options.clock.startTimer(timeoutMs, () =>',
-    replace: 'const cancelTimer = this.#options.clock.startTimer(timeoutMs * 1_000, () =>',
+    replace: 'const cancelTimer = this.#options.clock.startTimer(timeoutMs * 1_000_000, () =>',
     tests: [hostile],
   },
   {

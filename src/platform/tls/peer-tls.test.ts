@@ -206,7 +206,7 @@ describe('input that is not a complete TLS handshake', () => {
   /** The record header and the first bytes of a ClientHello. */
   const beginning = Buffer.of(0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3);
 
-  test('garbage is closed and counted', () =>
+  test('garbage is closed and counted', { timeout: giveUpAfterMs }, () =>
     withNode(
       async (node) => {
         const peers: RawPeer[] = [];
@@ -221,7 +221,8 @@ describe('input that is not a complete TLS handshake', () => {
         await node.observer.untilCounted('peers.tls-failed', 30);
       },
       { handshakeTimeoutMs: shortTimeoutMs },
-    ));
+    ),
+  );
 
   test('garbage after a valid handshake is closed too', () =>
     withNode(async (node) => {
@@ -233,22 +234,26 @@ describe('input that is not a complete TLS handshake', () => {
       await node.observer.untilLogged('peer.refused', /PROTOCOL_INVALID/);
     }));
 
-  test('half a handshake is closed at the timeout, also when it trickles in', () =>
-    withNode(
-      async (node) => {
-        const stalled = await RawPeer.connect(node.port);
-        stalled.socket.resume();
-        await stalled.write(beginning);
-        const trickling = await RawPeer.connect(node.port);
-        trickling.socket.resume();
-        await trickling.write(beginning);
-        const timer = setInterval(() => trickling.socket.write(Buffer.of(7)), 5);
-        await Promise.all([stalled.closed, trickling.closed]);
-        clearInterval(timer);
-        await node.observer.untilLogged('peer.tls-failed', /not complete within 60 ms/);
-      },
-      { handshakeTimeoutMs: shortTimeoutMs },
-    ));
+  test(
+    'half a handshake is closed at the timeout, also when it trickles in',
+    { timeout: giveUpAfterMs },
+    () =>
+      withNode(
+        async (node) => {
+          const stalled = await RawPeer.connect(node.port);
+          stalled.socket.resume();
+          await stalled.write(beginning);
+          const trickling = await RawPeer.connect(node.port);
+          trickling.socket.resume();
+          await trickling.write(beginning);
+          const timer = setInterval(() => trickling.socket.write(Buffer.of(7)), 5);
+          await Promise.all([stalled.closed, trickling.closed]);
+          clearInterval(timer);
+          await node.observer.untilLogged('peer.tls-failed', /not complete within 60 ms/);
+        },
+        { handshakeTimeoutMs: shortTimeoutMs },
+      ),
+  );
 
   test('a peer that sends nothing after a valid TLS handshake is closed at the timeout', () =>
     withNode(

@@ -79,7 +79,7 @@ test('a ballot is not promised above a lower bound that may have reached the dis
     promisedUntilMs: savedMs,
     saveBound,
   });
-  await assert.rejects(node.reserve(true) ?? assert.fail());
+  await assert.rejects(node.reserve(true) ?? assert.fail(), /was not synced/);
   assert.equal(node.canPromise({ wallMs: savedMs, counter: 0 }), true);
   assert.equal(node.canPromise({ wallMs: savedMs + 1, counter: 0 }), false);
 });
