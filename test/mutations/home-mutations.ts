@@ -83,6 +83,14 @@ export const homeMutations: readonly Mutation[] = [
     ],
   },
   {
+    name: 'home-cancels-with-a-reply',
+    guarantee: 'a connected client gets an error for a pop that the home region has cancelled',
+    file: 'src/frontends/redis/home/forward-calls.ts',
+    find: 'cancellation = lostContactReply',
+    replace: 'cancellation = disconnectedReply',
+    tests: ['src/frontends/redis/home/forwarded-blocking.test.ts'],
+  },
+  {
     name: 'home-judges-who-waits',
     guarantee: 'a user who is removed while blocked in another region receives nothing more',
     file: 'src/frontends/redis/home/forward-calls.ts',

@@ -382,7 +382,7 @@ export const pipelineMutations: readonly Mutation[] = [
     name: 'half-close-passes-a-forwarded-pop',
     guarantee: 'a forwarded pop that finds an element at once does not end a half-closed pipeline',
     file: 'src/frontends/redis/home/forward-calls.ts',
-    find: 'if (session.hasHeldEnd())',
+    find: 'if (session.hasHeldInput())',
     replace: 'if (false)',
     tests: halfClosed,
   },

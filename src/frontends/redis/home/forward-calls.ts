@@ -46,6 +46,10 @@ const singleItemHeader = '*1\r\n';
 const encodedNulls = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((text) => Buffer.from(text));
 /** The timeout for a blocking command, which may wait forever. It is the longest delay that a timer supports. */
 const blockTimeoutMsMax = 2 ** 31 - 1;
+/** The home region cancels a blocking call by itself if it misses this node's heartbeats. The client is still there, and needs a reply. */
+const lostContactReply = errorReply(
+  'TRYAGAIN the home region lost contact with this node, so the command was cancelled without effect',
+);
 
 /** The permissions of a user who was removed while a call was queued. A request without permissions would have full access. */
 const noRights: RequestHeader['rights'] = { name: '', read: [], write: [], isMonitor: false, isAdmin: false };
@@ -149,8 +153,9 @@ async function sendOperations(
 ): Promise<readonly Reply[]> {
   const [first] = operations;
   if (first === undefined || !isBlocking(first)) return await sendBatch(session, operations);
-  // Blocking ends a half-closed pipeline, and the home region does not report whether a call has blocked. So first try it without blocking.
-  if (session.hasHeldEnd()) {
+  // Blocking ends a half-closed pipeline, and the home region does not report whether a call has blocked. So first try it without blocking
+  // if an EOF may wait, or arrive, behind held input.
+  if (session.hasHeldInput()) {
     const replies = (await sendBatch(session, [{ ...first, watched: [] }])).map(toOnlyItem);
     if (!replies.some(isNull)) return replies;
   }
@@ -285,7 +290,7 @@ async function sendBlocking(
   });
   const replies = await sendBatch(session, operations, controller.signal).finally(unsubscribe);
   session.waiter = undefined;
-  const [cancellation] = cancellations;
+  const [cancellation = lostContactReply] = cancellations;
   // Prefer the home region's reply, since the call may have popped an element just before it was cancelled.
-  return replies[0] === disconnectedReply && cancellation !== undefined ? [cancellation] : replies;
+  return replies[0] === disconnectedReply ? [cancellation] : replies;
 }

@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import { createUsers } from '../../../../test/support/access/known-users.ts';
 import { collectPushes, SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
 import { withTwoRegions, second } from '../../../../test/support/sim/two-regions.ts';
+import { SimRedis } from '../../../sim/clients/sim-redis.ts';
 
 test('a client that blocks in the home region gets its element, or learns that the region is unreachable [slow]', () =>
   withTwoRegions({}, async (regions) => {
@@ -158,4 +159,36 @@ test('a client that is blocked while its keys move to another home gets an error
     await until(() => replies.length === blocked.length, 10);
     for (const reply of replies) assert.match(String(reply), /^-TRYAGAIN /);
     for (const key of lists) assert.deepEqual(await call(eu, `BLPOP ${key} 0`), [key, 'job']);
+  }));
+
+test('a pop that the home region gives up during a stall gets an error, and the later commands their own replies', () =>
+  withTwoRegions({ partitions: 4 }, async (regions) => {
+    const { eu, us, world } = regions;
+    await regions.join();
+    const redis = new SimRedis(world);
+    redis.startAll([...eu.nodes, ...us.nodes]);
+    const follower = us.nodes[0] ?? assert.fail();
+    const client = redis.connect(follower) ?? assert.fail();
+    // After a short stall the pop still waits, and after a long one the follower gives up first. So search for the length between them.
+    for (let stallMicros = second; stallMicros < 4 * second; stallMicros += second / 10) {
+      await client.pipeline([
+        ['DEL', 'jobs', 'count'],
+        ['RPUSH', 'jobs', 'job'],
+      ]);
+      const replies = client.pipeline([
+        ['BLPOP', 'empty', '10'],
+        ['LPOP', 'jobs'],
+        ['INCR', 'count'],
+      ]);
+      await world.sleep(second);
+      for (const { id } of eu.nodes) eu.network.block(follower.id, id, 'hold');
+      await world.sleep(stallMicros);
+      regions.heal();
+      const [popped, ...later] = await replies;
+      assert.equal(await client.call(['PING']), 'PONG');
+      if (JSON.stringify(popped).includes('the home region lost contact'))
+        return assert.deepEqual(later, ['job', 1]);
+      await world.sleep(5 * second);
+    }
+    assert.fail('no stall made the home region give up the pop');
   }));

@@ -113,3 +113,26 @@ test('a follower region notices a close behind a blocked pop and large writes, a
     await world.sleep(second);
     assert.deepEqual(await connectHome().call(['LRANGE', 'jobs', '0', '-1']), ['job']);
   }));
+
+test('in either region, a half-close that arrives during a pop with an element does not end a long pipeline', () =>
+  withRegions(async ({ world, connectors }) => {
+    const jobs = Array.from({ length: 10 }, (_, index) => `job-${index}`);
+    for (const connect of connectors) {
+      await connectors[0]().pipeline([
+        ['DEL', 'count'],
+        ['RPUSH', 'jobs', ...jobs],
+      ]);
+      const client = connect();
+      client.stopReading();
+      void client.pipeline(jobs.map(() => ['ECHO', filler]));
+      await world.sleep(second / 10);
+      const writes = Array.from({ length: longCount }, (): RedisCommand => ['HINCRBY', 'count', filler, '1']);
+      const replies = client.pipeline([...jobs.map((): RedisCommand => ['BLPOP', 'jobs', '0']), ...writes]);
+      await world.sleep(second / 10);
+      client.resumeReading();
+      await world.sleep(second / 50);
+      client.halfClose();
+      const expected = [...jobs.map((job) => ['jobs', job]), ...writes.map((_, index) => index + 1)];
+      assert.deepEqual(await replies, expected, connect.name);
+    }
+  }));
