@@ -224,10 +224,14 @@ function parseReply(bytes: Buffer, withoutBody: boolean): { readonly reply?: Rep
   return { reply: { status, headers, body: bytes.subarray(end + 4, total) }, bytes: total };
 }
 
-/** Polls a condition on every event-loop iteration. Use it only for conditions that do not depend on a timer. */
+/**
+ * Polls a condition on every event-loop iteration. It gives up only after both many iterations and 10 s, because a fast processor runs all
+ * of those iterations before a timer of one second fires, and a test may move the clock.
+ */
 export async function until(condition: () => boolean): Promise<void> {
+  const deadlineMs = performance.now() + 10_000;
   for (let tick = 0; !condition(); tick++) {
-    assert.ok(tick < 1_000_000, 'what was waited for did not happen');
+    assert.ok(tick < 1_000_000 || performance.now() < deadlineMs, 'what was waited for did not happen');
     await new Promise((resolve) => setImmediate(resolve));
   }
 }
