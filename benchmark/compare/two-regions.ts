@@ -6,6 +6,7 @@ import { promisify } from 'node:util';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import type { RunningServer } from '../../test/support/servers/server-process.ts';
+import { eventually } from '../../test/support/wait.ts';
 import { startVersion, type RunningStore } from '../suite/store-cluster.ts';
 
 const movedWithinMs = 60_000;
@@ -47,7 +48,8 @@ export async function startRegions(
   try {
     // Regions cannot be linked while either is still creating its key groups.
     for (const { cluster } of [eu, us]) await cluster.waitUntilSettled();
-    await run(eu, 'regions', 'add', 'us', us.urls[0]?.host ?? '', '--here', 'eu');
+    // A node learns from heartbeats that its peers are in sync, so it can refuse for a moment longer.
+    await eventually(() => run(eu, 'regions', 'add', 'us', us.urls[0]?.host ?? '', '--here', 'eu'));
     await moveKeys();
     return { urls: eu.urls, pids: [...eu.pids, ...us.pids], stop };
   } catch (error) {
