@@ -20,8 +20,8 @@ export const releases: readonly Release[] = [
   { commit: 'db3acec4', level: 3 },
   { commit: '4a021705', level: 4 },
   { commit: 'c19ced35', level: 5 },
-  { commit: 'df34dd451', level: 6 },
   { commit: 'fb6ab3684', level: 6 },
+  { commit: '21cc6ea4c', level: 6 },
 ];
 
 /** The releases that are guaranteed to work in the same cluster as the current release. */
