@@ -48,7 +48,7 @@ export async function takeBackup({
 }
 
 /** Makes a node copy its store, and moves the copy to a disk of its own. */
-async function backUpNode(client: SimClient, node: SimNode): Promise<SimDisk | undefined> {
+export async function backUpNode(client: SimClient, node: SimNode): Promise<SimDisk | undefined> {
   const { kind } = await client.call(node, (api) =>
     api.operator.backup(folder).then(
       () => ({ kind: 'copied' }),

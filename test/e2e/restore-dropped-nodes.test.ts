@@ -13,7 +13,7 @@ import { until } from '../support/wait.ts';
 import { runCommand } from './run-command.ts';
 import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
 
-test('dropped nodes check their disks before they join a restored node', async (t) => {
+test('a restored node refuses the old disks of dropped nodes', async (t) => {
   const cluster = await TemporaryCluster.create({
     nodes: 3,
     settings: { partitions: 16, timing: patientTiming },
@@ -48,7 +48,6 @@ test('dropped nodes check their disks before they join a restored node', async (
   await cluster.stop('n1');
   await succeed('restore', backup, '--replace', '--data-dir', dataRoot);
 
-  // The restored node has no cluster id yet, so the id does not keep the two sides apart.
   await editNodesFile(original);
   await cluster.launch('n2', 'n3');
   await append('n2', 'b');
@@ -56,6 +55,6 @@ test('dropped nodes check their disks before they join a restored node', async (
   await until(async () => {
     const reply = await cluster.client('n1').get('list');
     assert.ok(!hasStatus(reply, 200), `a merge has replaced 'a': ${formatStatus(reply)}`);
-    return await hasLogged('n2', 'dropped-node.diverged');
+    return await hasLogged('n1', 'cluster-id.declined');
   });
 });

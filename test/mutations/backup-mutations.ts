@@ -95,4 +95,20 @@ export const backupMutations: readonly Mutation[] = [
     replace: '',
     tests: restoreTests,
   },
+  {
+    name: 'restore-alone-without-authority',
+    guarantee: 'nodes that were restored singly do not serve their old data as current',
+    file: restore,
+    find: '!isFullRestore || ',
+    replace: '',
+    tests: ['src/tools/backup/restored-cluster.test.ts'],
+  },
+  {
+    name: 'restore-keeps-old-disks-out',
+    guarantee: 'a machine that missed the restore of its cluster does not undo it',
+    file: 'src/replica/peers/identity/cluster-identity.ts',
+    find: '!haveMet && this.#isFounded',
+    replace: 'false',
+    tests: ['src/tools/backup/restored-cluster.test.ts'],
+  },
 ];

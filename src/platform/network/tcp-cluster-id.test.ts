@@ -36,7 +36,7 @@ function withClusters(
 
 async function start(member: TcpMember, id: string | undefined): Promise<RecordingHandler> {
   const identity = new ClusterIdentity(member.admission, member.observer, () => true);
-  if (id !== undefined) identity.applyRecord({ id });
+  if (id !== undefined) identity.applyRecord({ id, version: 2 });
   member.admission.cluster = identity;
   const handler = new RecordingHandler();
   await member.transport.start(handler);

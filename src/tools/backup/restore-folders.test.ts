@@ -69,6 +69,6 @@ test('the dropped nodes are restored with the whole cluster, but not with a sing
 
 test('a member that was still fetching its partitions is restored without authority', async (t) => {
   const { options, dataDirectory } = await backUpWorker(t, { isFetching: true });
-  await restoreFolders(options);
+  await restoreFolders({ ...options, isWholeCluster: true });
   assert.deepEqual((await readState(dataDirectory))?.vouched, new Set());
 });

@@ -14,7 +14,7 @@ import { partitionerMarkerPath } from '../../storage/node-files/partitioner-mark
 import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { syncFolder } from '../../platform/disk/sync-folder.ts';
-import type { ReleaseLock } from '../../ports/disk.ts';
+import type { Disk, ReleaseLock } from '../../ports/disk.ts';
 import { initialAuthority } from '../../replica/partition-authority.ts';
 import {
   ClusterFile,
@@ -161,7 +161,7 @@ async function stageFiles(
   // Verify the copies rather than the originals, to also detect corruption during copying.
   await verifyFiles(folder, [node], task, stagingFolder);
   const isFullRestore = isWholeCluster || targets.length === manifest.record.members.length;
-  await writeClusterFile(stagingFolder, target, { isFullRestore, manifest });
+  await writeClusterFile(new FileDisk({ root: stagingFolder }), target, { isFullRestore, manifest });
   await chownToDirectoryOwner(dataDirectory, stagingFolder);
   for (const name of new Set([...node.files.map(({ path }) => dirname(path)), '.'])) {
     await syncFolder(join(stagingFolder, name));
@@ -173,22 +173,25 @@ async function stageFiles(
  * its peers.
  *
  * A member that starts empty is recorded as not authoritative for any partition (`authoritativePartitions` is empty). Otherwise it would look like a new
- * node, and its "not found" replies would count towards read quorums. The same holds for a member that was still fetching its partitions.
+ * node, and its "not found" replies would count towards read quorums. The same holds for a member that was still fetching its partitions,
+ * and for one that is restored alone, since it lacks the writes that it has acknowledged since the backup.
  */
-async function writeClusterFile(
-  stagingFolder: string,
-  { node, startsEmpty }: RestoreTarget,
-  { isFullRestore, manifest }: { readonly isFullRestore: boolean; readonly manifest: BackupManifest },
+export async function writeClusterFile(
+  disk: Disk,
+  { node, startsEmpty }: Pick<RestoreTarget, 'node' | 'startsEmpty'>,
+  {
+    isFullRestore,
+    manifest,
+  }: { readonly isFullRestore: boolean; readonly manifest: Pick<BackupManifest, 'record' | 'replicas'> },
 ): Promise<void> {
   const { lineage } = node;
   const record = isFullRestore ? restoredClusterRecord(manifest) : undefined;
   const dropped = isFullRestore ? node.dropped : undefined;
-  const mayLackWrites = startsEmpty || node.isFetching === true;
-  if (record === undefined && lineage === undefined && dropped === undefined && !mayLackWrites) return;
+  const mayLackWrites = !isFullRestore || startsEmpty || node.isFetching === true;
   const authoritativePartitions = mayLackWrites
     ? new Set<number>()
     : initialAuthority(undefined, toPlacement(manifest.record, manifest.replicas), node.id);
-  const file = await ClusterFile.open(new FileDisk({ root: stagingFolder }));
+  const file = await ClusterFile.open(disk);
   await file.update(() => ({
     ...(record && toStoredFields(record)),
     lineage,
@@ -198,7 +201,7 @@ async function writeClusterFile(
 }
 
 /** The cluster record for the restored members; undefined if the cluster still had its initial record. */
-function restoredClusterRecord({ record }: BackupManifest): ClusterRecord | undefined {
+function restoredClusterRecord({ record }: Pick<BackupManifest, 'record'>): ClusterRecord | undefined {
   if (record.version === initialVersion) return undefined;
   // The original cluster may still be running, so drop its cluster id. The restored members will choose a new one.
   const { id: _, ...withoutId } = record;

@@ -220,8 +220,8 @@ test('members that are restored together keep their cluster record, and can vote
   assert.deepEqual(state?.record, { ...record, members: [{ ...member, disk: '' }] });
   assert.equal(state.vouched.size, founded.owners.length);
   assert.equal(state.vote, undefined);
-  // A member that is restored alone learns the cluster record from the other members.
-  assert.equal((await restored('one', founded.members)).state, undefined);
+  // A member that is restored alone learns the cluster record from the other members, and has no authority.
+  assert.deepEqual((await restored('one', founded.members)).state, { vouched: new Set() });
   // Unless all are restored, each on its machine.
   assert.equal((await restored('each', founded.members, true)).state?.record?.version, 7);
 });
@@ -258,7 +258,8 @@ test('a member that is not in a backup starts empty and is not authoritative; re
   }
   const { state } = await ClusterFile.open(new FileDisk({ root: directoryOf('n2') }));
   assert.deepEqual(state, { vouched: new Set() });
-  assert.equal((await ClusterFile.open(new FileDisk({ root: directoryOf('n1') }))).state, undefined);
+  const restored = await ClusterFile.open(new FileDisk({ root: directoryOf('n1') }));
+  assert.equal(restored.state?.vouched.size, manifest.record.owners.length);
 });
 
 test('a piece of a file that a busy node refuses is fetched again [slow]', async (t) => {

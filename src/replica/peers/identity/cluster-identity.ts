@@ -7,7 +7,8 @@
  *
  * - The two nodes have met before: either node remembers the other's disk generation.
  * - This node has never met that member, and each has reached the other at its configured address. With a stale address, only one of the
- *   two directions would work.
+ *   two directions would work. This case is excluded if the node's record is from after the founding, and still has no id: the cluster was
+ *   restored as a whole and will choose a new id, so a member that it has not met can only have the id from before the restore.
  *
  * This node does not join if it remembers a different disk generation for that member, and the member does not know this node. In that
  * case, this node's data belongs to another cluster. Nor does it join before the member's lineage allows it (`lineage-guard.ts`).
@@ -17,7 +18,7 @@
  */
 
 import type { NodeId } from '../../../core/config.ts';
-import type { ClusterRecord } from '../../../core/ring/cluster-record.ts';
+import { initialVersion, type ClusterRecord } from '../../../core/ring/cluster-record.ts';
 import type { Observer } from '../../../ports/observer.ts';
 import type { ClusterAdmission, ClusterOffer, PeerInfo } from '../../../ports/transport.ts';
 import type { IncarnationStore } from './incarnation-check.ts';
@@ -27,6 +28,7 @@ export class ClusterIdentity implements ClusterAdmission {
   readonly #observer: Observer;
   readonly #mayAdoptFrom: (peer: NodeId) => boolean;
   #id: string | undefined;
+  #isFounded = false;
   /** The latest cluster id offered by each member, on inbound and on outbound connections. */
   readonly #offeredIds = { inbound: new Map<NodeId, string>(), outbound: new Map<NodeId, string>() };
   /** Members whose cluster id this node has declined. Used to log the warning only once per member. */
@@ -47,7 +49,8 @@ export class ClusterIdentity implements ClusterAdmission {
   }
 
   /** Takes the id from the current cluster record. A record without an id does not clear an adopted id. */
-  applyRecord({ id }: Pick<ClusterRecord, 'id'>): void {
+  applyRecord({ id, version }: Pick<ClusterRecord, 'id' | 'version'>): void {
+    this.#isFounded = version > initialVersion;
     this.#id = id ?? this.#id;
   }
 
@@ -60,15 +63,20 @@ export class ClusterIdentity implements ClusterAdmission {
     const { clusterId } = offer;
     this.#offeredIds[direction].set(peer, clusterId);
     const knownGeneration = this.#knownPeers.get(peer)?.log.generation;
-    if (!offer.knowsPeer && knownGeneration !== offer.disk) {
+    const haveMet = offer.knowsPeer || knownGeneration === offer.disk;
+    if (!haveMet) {
       if (knownGeneration !== undefined) {
         // Warn only on outbound connections, because an inbound handshake doesn't report whether the peer has met this node.
-        if (direction === 'outbound') this.#logDeclined(peer, clusterId);
+        if (direction === 'outbound') this.#logDeclined(peer, describeForeignData(peer, clusterId));
         return false;
       }
       if (this.#offeredIds.inbound.get(peer) !== this.#offeredIds.outbound.get(peer)) return false;
     }
     if (!this.#mayAdoptFrom(peer)) return false;
+    if (!haveMet && this.#isFounded) {
+      this.#logDeclined(peer, describeMissedRestore(peer, clusterId));
+      return false;
+    }
     this.#id = clusterId;
     this.#observer.log('info', 'cluster-id.adopted', `adopted the cluster id ${clusterId} from ${peer}`, {
       peer,
@@ -76,12 +84,24 @@ export class ClusterIdentity implements ClusterAdmission {
     return true;
   }
 
-  #logDeclined(peer: NodeId, clusterId: string): void {
+  #logDeclined(peer: NodeId, message: string): void {
     if (this.#declinedPeers.has(peer)) return;
     this.#declinedPeers.add(peer);
-    const message =
-      `${peer} belongs to cluster ${clusterId}, but this data directory was used with another ${peer}, so this node may belong to ` +
-      `a different cluster. Check the peer addresses. To join ${peer}'s cluster, start this node with an empty data directory`;
     this.#observer.log('warn', 'cluster-id.declined', message, { peer });
   }
+}
+
+function describeForeignData(peer: NodeId, clusterId: string): string {
+  return (
+    `${peer} belongs to cluster ${clusterId}, but this data directory was used with another ${peer}, so this node may belong to ` +
+    `a different cluster. Check the peer addresses. To join ${peer}'s cluster, start this node with an empty data directory`
+  );
+}
+
+function describeMissedRestore(peer: NodeId, clusterId: string): string {
+  return (
+    `this cluster was restored as a whole, but ${peer} still belongs to cluster ${clusterId}, and its data would undo the restore. ` +
+    `Restore ${peer} from the same backup, or start it with an empty data directory. To join ${peer}'s cluster instead, restore ` +
+    'this node again without --whole-cluster'
+  );
 }
