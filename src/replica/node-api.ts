@@ -6,7 +6,7 @@
 import type { BranchList } from '../core/keys/key-branch.ts';
 import type { BlockingKey } from './floor/blocking-keys.ts';
 import type { CachesApi } from './caches/caches-api.ts';
-import type { NodeId, QuorumSettings, SharedSettings } from '../core/config.ts';
+import type { NodeConfig, NodeId, QuorumSettings, SharedSettings } from '../core/config.ts';
 import type { ErrorCode } from '../core/errors.ts';
 import type { StoredRecord, VersionFingerprint } from '../core/record/record.ts';
 import type {
@@ -125,6 +125,7 @@ export interface RingStatus {
   readonly epoch: number;
   readonly partitions: number;
   readonly quorum: QuorumSettings;
+  readonly quorumMode: NodeConfig['quorumMode'];
   readonly partitionsPerNode: readonly { readonly id: NodeId; readonly partitions: number }[];
   /** The first owner of each partition, in ring order. */
   readonly firstOwners: readonly NodeId[];

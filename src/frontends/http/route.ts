@@ -9,7 +9,6 @@ import type { OutgoingHttpHeader } from 'node:http';
 import type * as z from 'zod';
 import type { Permission } from '../access/permission.ts';
 import type { ClientReply } from './connection/client-reply.ts';
-import { refuseIgnoredExpiry } from './ignored-expiry.ts';
 
 interface RouteRequest<Body = undefined> {
   /** The raw path, not percent-decoded. */
@@ -63,7 +62,7 @@ export interface Route {
 
 /** A route without a body. */
 export function route(name: Route['name'], permission: RoutePermission, handle: Handler<undefined>): Route {
-  return { name, permission, body: undefined, bodyBytesMax: undefined, handle: checkingQuery(name, handle) };
+  return { name, permission, body: undefined, bodyBytesMax: undefined, handle: handle as Handler<unknown> };
 }
 
 /** A route whose JSON body is validated against the schema `body`. */
@@ -74,7 +73,7 @@ export function routeWithBody<Body>(
   handle: Handler<Body>,
   bodyBytesMax?: number,
 ): Route {
-  return { name, permission, body, bodyBytesMax, handle: checkingQuery(name, handle) };
+  return { name, permission, body, bodyBytesMax, handle: handle as Handler<unknown> };
 }
 
 /** A route, open to every user, whose JSON body contains Redis commands; see `Route.hasCommands`. */
@@ -84,14 +83,7 @@ export function routeWithCommands(
   bodyBytesMax: number,
   handle: Handler<unknown>,
 ): Route {
-  return {
-    name,
-    permission: 'user',
-    body,
-    bodyBytesMax,
-    hasCommands: true,
-    handle: checkingQuery(name, handle),
-  };
+  return { name, permission: 'user', body, bodyBytesMax, hasCommands: true, handle };
 }
 
 /** A route that takes a raw body of at most `bodyBytesMax` bytes. */
@@ -101,14 +93,7 @@ export function routeWithBytes(
   bodyBytesMax: number,
   handle: Handler<Uint8Array>,
 ): Route {
-  return { name, permission, body: 'bytes', bodyBytesMax, handle: checkingQuery(name, handle) };
-}
-
-function checkingQuery<Body>(name: Route['name'], handle: Handler<Body>): Handler<unknown> {
-  return (request) => {
-    if (request.query !== '') refuseIgnoredExpiry(name, request.query);
-    return handle(request as RouteRequest<Body>);
-  };
+  return { name, permission, body: 'bytes', bodyBytesMax, handle: handle as Handler<unknown> };
 }
 
 export const jsonType = 'application/json; charset=utf-8';

@@ -32,6 +32,7 @@ import { nextSlice } from '../operations/time-slices.ts';
 import type { RequestHistory } from '../recent/request-history.ts';
 import { EventStreams } from './connection/event-streams.ts';
 import { heapCosts, type HeapBudgets } from './connection/heap-budget.ts';
+import { refuseIgnoredParameters } from './ignored-parameters.ts';
 import { jsonLimits, parseJson, scanJson } from './json-body.ts';
 import { keyStreamRoutes } from './keys/key-streams.ts';
 import { inspectionRoutes } from './admin/inspection-routes.ts';
@@ -44,6 +45,7 @@ import { regionsRoutes } from './admin/regions-routes.ts';
 import { pubsubRoutes, PubSubStreams } from './pubsub-routes.ts';
 import type { ProcessStats } from './monitoring/metric-table.ts';
 import { openApiRoutes } from './openapi/openapi.ts';
+import { routeDescriptions } from './openapi/route-descriptions.ts';
 import { createAdviceLogger } from './monitoring/group-advice.ts';
 import { RecentLoad } from './monitoring/recent-load.ts';
 import { fetchTraffic, trafficRoutes } from './monitoring/traffic-routes.ts';
@@ -228,6 +230,8 @@ export class Router {
     target: RequestTarget,
     releases: Release[],
   ): Promise<void> {
+    if (target.query !== '' && routeDescriptions[route.name]?.queryCheck === undefined)
+      refuseIgnoredParameters(route.name, target.query);
     let body: unknown;
     try {
       body = await this.#parseBody(route, exchange, releases);

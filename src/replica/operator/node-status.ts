@@ -28,7 +28,8 @@ export function buildRingStatus({ config, placement }: RingConfig): RingStatus {
     firstOwners.push(...replicaIds.slice(0, 1));
   }
   const partitionsPerNode = [...partitionCounts].map(([id, count]) => ({ id, partitions: count }));
-  return { epoch, partitions, quorum: config.quorum, partitionsPerNode, firstOwners };
+  const { quorum, quorumMode } = config;
+  return { epoch, partitions, quorum, quorumMode, partitionsPerNode, firstOwners };
 }
 
 export function buildKeyPlacement(token: Token, placement: PlacementTable): KeyPlacement {

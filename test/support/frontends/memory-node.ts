@@ -456,7 +456,8 @@ export class MemoryNode implements NodeApi {
       { id: 'n3' as NodeId, partitions: 85 },
     ];
     const firstOwners = Array.from({ length: 256 }, (_, index) => `n${1 + (index % 3)}` as NodeId);
-    return { epoch: 3, partitions: 256, quorum: { n: 3, r: 2, w: 2 }, partitionsPerNode, firstOwners };
+    const quorum = { n: 3, r: 2, w: 2 };
+    return { epoch: 3, partitions: 256, quorum, quorumMode: 'strict', partitionsPerNode, firstOwners };
   }
 
   placementOf(key: Uint8Array): KeyPlacement {

@@ -11,7 +11,7 @@ import { deadlineRefusal } from '../../../replica/requests/api/write-validation.
 import type { RedisGateway } from '../../operations/redis-gateway.ts';
 import { decodeBase64 } from '../../values/json-key.ts';
 import { identifyClient } from '../client-name.ts';
-import { refuseIgnoredDurability } from '../ignored-durability.ts';
+import { clusterParameters, refuseIgnoredParameters, type QuorumSource } from '../ignored-parameters.ts';
 import { validateInput } from '../validate-input.ts';
 import { parseCommands, type ArgumentCodec } from './command-arguments.ts';
 import {
@@ -48,7 +48,7 @@ const argumentCodec: ArgumentCodec = {
 
 export function commandsRoutes(
   redis: RedisGateway,
-  node: Pick<NodeApi, 'ring' | 'timestampNow'>,
+  node: QuorumSource & Pick<NodeApi, 'timestampNow'>,
   bodyBytesMax: number,
 ): readonly Route[] {
   const runRoute = routeWithCommands(
@@ -61,7 +61,10 @@ export function commandsRoutes(
         if (typeof command === 'string') throw badRequest(`commands.${index}: ${command}`);
         return command;
       });
-      if (query !== '' && calls.some(redis.isWrite)) refuseIgnoredDurability(query, { node });
+      if (query !== '') {
+        const isWrite = calls.some(redis.isWrite);
+        refuseIgnoredParameters('POST /commands', query, [clusterParameters(node, { isWrite })]);
+      }
       // Do not run the commands after the client's deadline, since it may already have retried through another node.
       if (node.timestampNow() > (exchange.clientDeadlineMs ?? Infinity))
         throw new StoreError(deadlineRefusal.code, deadlineRefusal.message);

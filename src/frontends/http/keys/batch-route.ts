@@ -9,13 +9,13 @@ import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
 import * as z from 'zod';
 import { assert, StoreError } from '../../../core/errors.ts';
 import { RequestTimeline } from '../../../core/latency/request-timeline.ts';
-import type { NodeApi } from '../../../replica/node-api.ts';
 import { Reservation, type ReplyOrder } from '../../memory/reservation.ts';
 import type { ClientReply } from '../connection/client-reply.ts';
 import { renderError, type ErrorReply } from '../connection/error-reply.ts';
-import { refuseIgnoredDurability } from '../ignored-durability.ts';
+import { clusterParameters, refuseIgnoredParameters, type QuorumSource } from '../ignored-parameters.ts';
 import type { IncomingBody, KeyRequestContext } from '../kv/key-request-context.ts';
 import type { ReplyRecorder } from '../kv/reply-recorder.ts';
+import type { BatchReply as Reply } from '../openapi/route-descriptions.ts';
 import { json, routeWithBody, type Route } from '../route.ts';
 
 /** More requests would keep the event loop busy for too long. */
@@ -54,12 +54,6 @@ const bodySchema = z
       ),
     'each PUT needs either value or value_base64, and a GET takes neither',
   );
-const replySchema = z
-  .object({ status: z.int(), headers: z.record(z.string(), z.string()), body_base64: z.string() })
-  .nullable();
-export const batchResponseSchema = z.object({ replies: z.array(replySchema) });
-
-type Reply = z.infer<typeof replySchema>;
 
 export interface BatchServices {
   /** Authorises and serves a `/kv` request. */
@@ -77,7 +71,7 @@ interface Batch {
 
 export function batchRoute(
   { serve, replyRecorder }: BatchServices,
-  node: Pick<NodeApi, 'ring'>,
+  node: QuorumSource,
   valueBytesMax: number,
 ): Route {
   return routeWithBody(
@@ -85,13 +79,14 @@ export function batchRoute(
     'user',
     bodySchema,
     async ({ body: { method, requests }, query, exchange }) => {
-      if (query !== '' && method === 'PUT')
-        refuseIgnoredDurability(query, {
-          node,
-          isOverridden: (name, count) =>
-            requests.every(({ path }) => Number(new URLSearchParams(path.split('?')[1]).get(name)) >= count),
-          advice: 'add it to the path of each request',
-        });
+      if (query !== '') {
+        const defaults = clusterParameters(node, { isWrite: method === 'PUT' });
+        const parts = requests.map(({ path }) => ({
+          ...defaults,
+          ...Object.fromEntries(new URLSearchParams(path.split('?')[1])),
+        }));
+        refuseIgnoredParameters('POST /keys/batch', query, parts);
+      }
       // A long poll would hold up the other keys.
       const { prefer: _wait, 'transfer-encoding': _framing, ...headers } = exchange.requestHeaders;
       const batch = { method, exchange, headers, replyRecorder, replyBytes: 0 };

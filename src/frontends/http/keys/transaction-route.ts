@@ -31,7 +31,7 @@ import type { FinishedTransaction } from '../../recent/prefix-traffic.ts';
 import type { RequestHistory } from '../../recent/request-history.ts';
 import { commandSchema, toCommandArgs } from '../commands/command-arguments.ts';
 import { clientLimits } from '../../client-limits.ts';
-import { refuseIgnoredDurability } from '../ignored-durability.ts';
+import { refuseIgnoredParameters, transactionParameters } from '../ignored-parameters.ts';
 import { runAtomicUpdate, parseRetryOf, type UpdateClient } from '../kv/atomic-writes.ts';
 import { validateInput, integerSchema } from '../validate-input.ts';
 import { parseEntityTags, formatEntityTag } from '../kv/entity-tag.ts';
@@ -125,8 +125,10 @@ export function transactionRoute(options: TransactionServices & { readonly value
     async ({ body, query, exchange }) => {
       const transaction = parseTransaction(options, exchange, body);
       const { updates, keys } = transaction;
-      if (query !== '' && (transaction.operations !== undefined || hasMutation(updates)))
-        refuseIgnoredDurability(query, { node: store.node, isAtomic: true });
+      if (query !== '') {
+        const isWrite = transaction.operations !== undefined || hasMutation(updates);
+        refuseIgnoredParameters('POST /keys', query, [transactionParameters(store.node, { isWrite })]);
+      }
       const refusal = checkPermissions(exchange.user, transaction);
       if (refusal !== undefined) {
         exchange.refuse(refusal);

@@ -15,8 +15,7 @@ export function withCrossRegionAck(
   node: Pick<NodeApi, 'waitForRemoteRegion' | 'members'>,
 ): KeyRequestContext | undefined {
   const { method } = exchange;
-  const key =
-    method !== 'GET' && method !== 'HEAD' && /(?:^|&)regions=2(?:&|$)/.test(query) && tryParseKeyPath(path);
+  const key = method !== 'GET' && method !== 'HEAD' && asksForTwoRegions(query) && tryParseKeyPath(path);
   if (key === undefined || key === false) return exchange;
   if (node.members.regions.regions === undefined) {
     refuseNotApplied(exchange, {
@@ -39,6 +38,10 @@ export function withCrossRegionAck(
   return new DelegatingExchange(exchange, {
     send: (...args) => (args[0] >= 300 ? exchange.send(...args) : void sendWhenReplicated(...args)),
   });
+}
+
+function asksForTwoRegions(query: string): boolean {
+  return /regions|%/.test(query) && new URLSearchParams(query).has('regions', '2');
 }
 
 /** Keeps only the `ETag` and `X-Replicas-*` headers of a successful reply, for use in an error reply. */

@@ -36,6 +36,7 @@ test("a write gets the home region's reply, and reads stay local unless they ask
   await eu.request('PUT', '/kv/a%20b', { body: 'newer' });
   assert.equal((await us.request('GET', '/kv/a%20b')).body.toString(), 'far');
   assert.equal((await us.request('GET', '/kv/a%20b?read=home')).body.toString(), 'newer');
+  assert.equal((await us.request('GET', '/kv/a%20b?%72ead=%68ome')).body.toString(), 'newer');
   assert.equal((await eu.request('GET', '/kv/a%20b?read=home')).body.toString(), 'newer');
   assert.equal((await us.request('GET', '/kv/a%20b?read=near')).status, 400);
 });

@@ -77,7 +77,9 @@ export function findForwardRegion(
 ): string | undefined {
   if (!node.members.regions.home.hasRemoteHomes) return undefined;
   const isRead = method === 'GET' || method === 'HEAD';
-  const needsHomeRegion = isRead ? /(?:^|&)read=home(?:&|$)/.test(query) : method !== 'OPTIONS';
+  const needsHomeRegion = isRead
+    ? query !== '' && new URLSearchParams(query).has('read', 'home')
+    : method !== 'OPTIONS';
   const key = needsHomeRegion ? tryParseKeyPath(path) : undefined;
   return key && findRemoteHome(node, [key]);
 }

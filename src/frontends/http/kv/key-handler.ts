@@ -271,6 +271,8 @@ export class KeyHandler {
   ): void {
     const { requestHeaders: headers } = exchange;
     if (headers['content-range'] !== undefined) {
+      if ((add ?? minimum ?? maximum) !== undefined)
+        throw badRequest('the query parameters "add", "least" and "most" are not valid for an append');
       const contentType = parseContentType(headers);
       return void receiveAndWrite(exchange, this.#options, (value) =>
         this.#rangeHandler.append(exchange, {

@@ -1,16 +1,24 @@
-/** The summary and parameters of each route, for `/openapi.json`. The full reference is docs/reference/http-api.md. */
+/**
+ * The summary and parameters of each route, for `/openapi.json` and for `ignored-parameters.ts`. The full reference is
+ * docs/reference/http-api.md.
+ */
 
 import * as z from 'zod';
 
 import { displayTypes } from '../console/console-schemas.ts';
-import { batchResponseSchema } from '../keys/batch-route.ts';
 
 /** The formats of a body: a schema for JSON, or another media type. The default format comes first. */
 export type Content = z.ZodType | string | readonly (z.ZodType | string)[];
 
 export interface RouteDescription {
   readonly summary: string;
+  /** The query parameters that the route honours. The router refuses those of other routes. */
   readonly query?: z.ZodObject;
+  /**
+   * Set if the router leaves the query alone. With `handler`, the handler calls `refuseIgnoredParameters`, because the body decides which
+   * values are met anyway. With `command`, the query holds the arguments of a Redis command.
+   */
+  readonly queryCheck?: 'handler' | 'command';
   readonly headers?: z.ZodObject;
   /** The response format, unless `response-table.ts` defines it. */
   readonly response?: Content;
@@ -38,6 +46,12 @@ const keyQuerySchema = z.object({ key: optionalString, key_base64: optionalStrin
 const nodeScopeParameter = { of: z.literal('node').optional().describe('return only the data of this node') };
 const resultSchema = z.object({ result: z.unknown() });
 const resultsSchema = z.array(z.union([resultSchema, z.object({ error: z.string() })]));
+
+const batchReplySchema = z
+  .object({ status: z.int(), headers: z.record(z.string(), z.string()), body_base64: z.string() })
+  .nullable();
+/** The reply to one request of a batch; null if the client must send that request on its own. */
+export type BatchReply = z.infer<typeof batchReplySchema>;
 
 const siblingsSchema = z.object({
   siblings: z.array(
@@ -132,6 +146,7 @@ export const keyPaths: Readonly<Record<string, Readonly<Record<string, RouteDesc
         most: optionalString.describe('the maximum allowed result; a higher result fails with 412'),
         ttl: optionalInt,
         timeout: writeParameters.timeout,
+        regions: writeParameters.regions,
       }),
       headers: conditionsSchema,
       response: z.unknown().meta({ type: 'integer', format: 'int64' }),
@@ -179,6 +194,7 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   },
   'POST /keys': {
     summary: 'Updates several keys in one transaction, if all conditions hold.',
+    queryCheck: 'handler',
     headers: conditionsSchema.pick({ 'X-Retry-Of': true, 'X-Counts-Until': true }),
     status: 204,
   },
@@ -194,13 +210,15 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   'POST /keys/about': { summary: 'The types of keys, and when they expire.' },
   'POST /keys/batch': {
     summary: 'Reads or writes several keys, each like a request to /kv. It is not atomic.',
-    response: batchResponseSchema,
+    queryCheck: 'handler',
+    response: z.object({ replies: z.array(batchReplySchema) }),
   },
   'GET /keys/activity': {
     summary: 'The recent writers of a key, and the users viewing it in the web console.',
     query: keyQuerySchema.extend({
       ...nodeScopeParameter,
       window: optionalString.describe('distinguishes browser windows of the same user'),
+      name: optionalString.describe('the name of the viewer, if the cluster has no users'),
       changed: z.enum(['yes', 'no']).optional().describe('whether this viewer has unsaved changes'),
     }),
   },
@@ -214,6 +232,7 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   },
   'POST /commands': {
     summary: 'Runs Redis commands.',
+    queryCheck: 'handler',
     response: z.object({ replies: z.array(z.unknown()) }),
   },
   'POST /commands/wait': {
@@ -236,22 +255,34 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   },
   'POST /redis': {
     summary: 'Runs a Redis command, in the format used by @upstash/redis.',
+    queryCheck: 'handler',
     response: resultSchema,
   },
-  'POST /redis/pipeline': { summary: 'Runs several Redis commands.', response: resultsSchema },
-  'POST /redis/multi-exec': {
-    summary: 'Runs several Redis commands in one transaction.',
+  'POST /redis/pipeline': {
+    summary: 'Runs several Redis commands.',
+    queryCheck: 'handler',
     response: resultsSchema,
   },
-  'GET /redis/*': { summary: 'Runs the Redis command in the path.', response: resultSchema },
+  'POST /redis/multi-exec': {
+    summary: 'Runs several Redis commands in one transaction.',
+    queryCheck: 'handler',
+    response: resultsSchema,
+  },
+  'GET /redis/*': {
+    summary: 'Runs the Redis command in the path.',
+    queryCheck: 'command',
+    response: resultSchema,
+  },
   'POST /redis/*': {
     summary: 'Runs the Redis command in the path, with the body as its last argument.',
+    queryCheck: 'command',
     body: binaryType,
     isBodyOptional: true,
     response: resultSchema,
   },
   'PUT /redis/*': {
     summary: 'Runs the Redis command in the path, with the body as its last argument.',
+    queryCheck: 'command',
     body: binaryType,
     isBodyOptional: true,
     response: resultSchema,
