@@ -120,7 +120,7 @@ test('a read accepts only the quorum that it meets', async (t) => {
   const reads = {
     '/keys/batch': { method: 'GET', requests: [{ path: '/kv/k' }] },
     '/keys': { changes: [{ key: 'k', if_absent: true }] },
-    '/commands': { commands: [['GET', 'k']] },
+    ...commandBodies(['GET', 'k']),
   };
   for (const [path, body] of Object.entries(reads)) {
     assert.match(await post(`${url}${path}?r=2&mode=strict&read=home`, body), /^20/, path);

@@ -16,12 +16,11 @@
 import * as z from 'zod';
 
 import { badRequest } from '../../../core/errors.ts';
-import type { NodeApi } from '../../../replica/node-api.ts';
 import type { GatewayRequest, RedisGateway } from '../../operations/redis-gateway.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { identifyClient } from '../client-name.ts';
 import type { ClientReply } from '../connection/client-reply.ts';
-import { refuseIgnoredDurability } from '../ignored-durability.ts';
+import { clusterParameters, refuseIgnoredParameters, type QuorumSource } from '../ignored-parameters.ts';
 import { parseCommands, type ArgumentCodec, type ParsedCommand } from './command-arguments.ts';
 import { percentDecode } from '../kv/key-path.ts';
 import type { PubSubStreams, StreamFormat } from '../pubsub-routes.ts';
@@ -59,7 +58,7 @@ const bodyBytesMax = clientLimits.redisRequestBytesMax;
 
 export function redisRoutes(
   redis: RedisGateway,
-  node: Pick<NodeApi, 'ring'>,
+  node: QuorumSource,
   streams: PubSubStreams,
 ): readonly Route[] {
   const runCalls = async (
@@ -67,7 +66,10 @@ export function redisRoutes(
     calls: readonly Args[],
     options: Partial<Pick<GatewayRequest, 'isTransaction' | 'isReadOnly'>> = {},
   ): Promise<ResultReader> => {
-    if (query !== '' && calls.some(redis.isWrite)) refuseIgnoredDurability(query, { node });
+    if (query !== '') {
+      const isWrite = calls.some(redis.isWrite);
+      refuseIgnoredParameters('POST /redis', query, [clusterParameters(node, { isWrite })]);
+    }
     const { user, remoteAddress: address, requestHeaders, reservation } = exchange;
     const replies = await redis.run({
       calls,
