@@ -48,8 +48,7 @@ export async function startRegions(
   try {
     // Regions cannot be linked while either is still creating its key groups.
     for (const { cluster } of [eu, us]) await cluster.waitUntilSettled();
-    // A node learns from heartbeats that its peers are in sync, so it can refuse for a moment longer.
-    await eventually(() => run(eu, 'regions', 'add', 'us', us.urls[0]?.host ?? '', '--here', 'eu'));
+    await run(eu, 'regions', 'add', 'us', us.urls[0]?.host ?? '', '--here', 'eu');
     await moveKeys();
     return { urls: eu.urls, pids: [...eu.pids, ...us.pids], stop };
   } catch (error) {

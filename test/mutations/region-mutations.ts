@@ -442,6 +442,14 @@ export const regionMutations: readonly Mutation[] = [
     tests: ['src/replica/regions/region-fence.test.ts'],
   },
   {
+    name: 'new-region-keeps-no-purged-tombstone',
+    guarantee: 'a node whose log still holds a purged tombstone joins no region',
+    file: 'src/replica/members/node-membership.ts',
+    find: 'if (store.status().collectedBytes > 0) {',
+    replace: 'if (false) {',
+    tests: ['src/replica/regions/region-fence.test.ts'],
+  },
+  {
     name: 'region-lag-counts-intents',
     guarantee: 'the lag covers a transaction whose intents are unresolved',
     file: 'src/replica/regions/region-anti-entropy.ts',

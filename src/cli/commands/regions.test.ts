@@ -17,18 +17,25 @@ interface NewCluster {
 }
 
 /** A node of a cluster that is new: at the first two polls it is still migrating keys into the group `bull:`. */
-async function newCluster(t: TestContext, id: string): Promise<NewCluster> {
+async function newCluster(t: TestContext, id: string, { refusalCount = 0 } = {}): Promise<NewCluster> {
   const asked: unknown[] = [];
-  let looks = 0;
+  let [looks, refusalsLeft] = [0, refusalCount];
+  let here: string | null = null;
   const server = createServer((request, response) => {
     const isWhole = looks > 2;
     const page = async (): Promise<object> => {
       if (request.method === 'POST') {
-        asked.push(await json(request));
+        if (refusalsLeft-- > 0) {
+          response.statusCode = 400;
+          return { code: 'BAD_REQUEST', message: 'all nodes must be up and in sync', retryable: true };
+        }
+        const body = (await json(request)) as { readonly here: string };
+        ({ here } = body);
+        asked.push(body);
         return { version: 2 };
       }
       if (request.url === '/cluster') return clusterPage(id, address, ++looks > 2);
-      return regionsPage(id, address, isWhole);
+      return { ...regionsPage(id, address, isWhole), here };
     };
     void page().then((answer) => {
       response.setHeader('content-type', 'application/json').end(JSON.stringify(answer));
@@ -64,11 +71,11 @@ function regionsPage(id: string, address: string, isWhole: boolean): object {
     nodes: [{ id, address }],
     settings,
   };
-  return { here: null, home: null, others: [], offer };
+  return { home: null, others: [], offer };
 }
 
-test('a new cluster is added as a region only after it has settled', async (t) => {
-  const [eu, us] = [await newCluster(t, 'e1'), await newCluster(t, 'u1')];
+test('a new cluster is added as a region only after it has settled, and a retryable refusal is repeated', async (t) => {
+  const [eu, us] = [await newCluster(t, 'e1', { refusalCount: 2 }), await newCluster(t, 'u1')];
   await regionsCommand.parseAsync(['add', 'us', us.address, '--here', 'eu', '--addr', eu.address], {
     from: 'user',
   });

@@ -9,7 +9,7 @@ import type { Address } from '../../program/address.ts';
 import { formatAddress } from '../../program/address.ts';
 import { formatLinkRefusal, type AddressedSide } from '../output/link-refusal-text.ts';
 import { formatRegionsTable } from '../output/regions-text.ts';
-import type { ClusterAdminClient } from '../options/cluster-admin-client.ts';
+import { RetryableFailure, type ClusterAdminClient } from '../options/cluster-admin-client.ts';
 import { waitUntil } from '../../program/wait-until.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { formatClusterCommand } from '../options/client-command.ts';
@@ -154,7 +154,8 @@ async function link(request: {
       ...(rebuild && { rebuild }),
       other: { name: other.name, ...other.offer },
     };
-    await side.admin.request('POST /cluster/regions', body).catch(explainFence);
+    await requestLink(side, body).catch(explainFence);
+    if (isEmpty && side.record.regions === undefined) await waitUntilJoined(side);
     if (!rebuild) continue;
     explainFence = (error) => {
       const removal = side.formatCommand('regions', 'remove', other.name, '--accept-loss');
@@ -179,6 +180,38 @@ async function link(request: {
   return plan;
 }
 
+/** Repeats a retryable refusal. For example, a node learns only from its next heartbeat that its peers are in sync. */
+async function requestLink({ admin }: Region, body: object): Promise<void> {
+  let refusal: RetryableFailure | undefined;
+  const tryLink = async (): Promise<boolean> => {
+    try {
+      await admin.request('POST /cluster/regions', body);
+      return true;
+    } catch (error) {
+      if (!(error instanceof RetryableFailure)) throw error;
+      refusal = error;
+      return false;
+    }
+  };
+  if (!(await waitUntil(tryLink, { timeoutMs: stableWaitMsMax, intervalMs: 200 })) && refusal !== undefined)
+    throw refusal;
+}
+
+/** A node of a new region takes the change only once no purged tombstone is left in its log. */
+async function waitUntilJoined({ name, admin }: Region): Promise<void> {
+  let missingIds: readonly string[] = [];
+  const haveAllJoined = async (): Promise<boolean> => {
+    const members = await askMembers(admin, 'GET /cluster/regions');
+    missingIds = members.flatMap(({ id, page }) => (page?.here === name ? [] : id));
+    return missingIds.length === 0;
+  };
+  if (await waitUntil(haveAllJoined, { timeoutMs: stableWaitMsMax, intervalMs: 200 })) return;
+  throw new CommandFailure(
+    `${missingIds.join(', ')} of ${name} did not take the change, so the regions were not connected. The event members.not-saved in a ` +
+      `node's log has the reason. Start all nodes of ${name} on empty data directories, and repeat the command.`,
+  );
+}
+
 async function waitUntilFenced({ name, admin }: Region): Promise<void> {
   const isFenced = async (): Promise<boolean> =>
     (await askMembers(admin, 'GET /cluster/regions')).every(({ page }) => page?.is_authoritative !== true);
@@ -201,14 +234,18 @@ async function inspectRegion(
 }
 
 /**
- * Whether the cluster is stable: it has an id, all its nodes are up and have fetched their partitions, and no rebalance or key migration is
- * running.
+ * Whether the cluster is stable: it has an id, all its nodes are up and in sync, and no rebalance or key migration is running. A region
+ * that is already linked may need the other one to get in sync.
  */
 async function isStable(admin: ClusterAdminClient): Promise<boolean> {
   const { page } = await admin.fetchCluster();
   const areMembersReady = page.members.every(({ up, to_fetch: toFetch }) => up && toFetch === 0);
   const awaitsId = page.cluster_id === null && page.level >= featureLevels.clusterIds;
-  return areMembersReady && !awaitsId && !page.changing && page.groups_taking_in.length === 0;
+  if (!areMembersReady || awaitsId || page.changing || page.groups_taking_in.length > 0) return false;
+  if (parseClusterRecord(JSON.stringify(page.record)).regions !== undefined) return true;
+  return (await askMembers(admin, 'GET /debug/ae')).every(
+    (member) => member.page?.evidence.complete !== false,
+  );
 }
 
 interface RemoveOptions extends InspectOptions {

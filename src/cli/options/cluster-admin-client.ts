@@ -69,7 +69,8 @@ export class ClusterAdminClient {
         this.#addresses = [address, ...this.#addresses.filter((other) => other !== address)];
         return { reply: result.value, source: address };
       }
-      if (result.kind === 'refused') throw new CommandFailure(result.message);
+      if (result.kind === 'refused')
+        throw new (result.isRetryable === true ? RetryableFailure : CommandFailure)(result.message);
       const name = formatAddress(address);
       if (result.kind === 'unanswered' && route.startsWith('POST')) {
         throw new CommandFailure(
@@ -81,3 +82,6 @@ export class ClusterAdminClient {
     throw new CommandFailure(['No member answers. Is the cluster up?', ...failures].join('\n'));
   }
 }
+
+/** A member has refused a request only for the moment. */
+export class RetryableFailure extends CommandFailure {}

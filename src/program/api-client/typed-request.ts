@@ -4,7 +4,13 @@ import { formatAddress, type Address } from '../address.ts';
 import { CommandFailure } from '../command-failure.ts';
 import type { InspectedNode } from './health-check.ts';
 import { requestNode, type NodeRequest } from './node-client.ts';
-import { throwIfAuthFailed, formatErrorReply, unrecognizedReplyMessage, parseReply } from './reply-fields.ts';
+import {
+  throwIfAuthFailed,
+  formatErrorReply,
+  replyFields,
+  unrecognizedReplyMessage,
+  parseReply,
+} from './reply-fields.ts';
 import { routeSchemas, type RouteReply, type RouteName } from './routes.ts';
 
 /** The timeout for GET requests. It is generous, so that a slow node on a busy machine is not reported as unhealthy. */
@@ -25,7 +31,12 @@ export interface RouteInput {
 
 export type RouteOutcome<Body> =
   | { readonly kind: 'ok'; readonly value: Body }
-  | { readonly kind: 'refused'; readonly status: number; readonly message: string }
+  | {
+      readonly kind: 'refused';
+      readonly status: number;
+      readonly message: string;
+      readonly isRetryable?: true;
+    }
   | { readonly kind: 'unreachable' | 'unanswered'; readonly message: string };
 
 /**
@@ -51,7 +62,15 @@ export async function tryCallRoute<Name extends RouteName>(
   throwIfAuthFailed(address, reply);
   if (reply.kind !== 'answered') return reply;
   const { status } = reply;
-  if (status >= 300) return { kind: 'refused', status, message: formatErrorReply(status, reply.body) };
+  if (status >= 300) {
+    const isRetryable = replyFields(reply.body).get('retryable') === true;
+    return {
+      kind: 'refused',
+      status,
+      message: formatErrorReply(status, reply.body),
+      ...(isRetryable && { isRetryable }),
+    };
+  }
   const value = parseReply(reply.body, routeSchemas[route]);
   return value === undefined
     ? { kind: 'refused', status, message: unrecognizedReplyMessage }

@@ -1,5 +1,6 @@
 /** Wires up a node's part in changing the cluster record: its Paxos instance, and the operators' requests that propose changes. */
 
+import { StoreError } from '../../core/errors.ts';
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import type { StoredData } from '../../core/ring/region-link.ts';
 import type { KeyValueApi } from '../node-api.ts';
@@ -53,6 +54,10 @@ export function createMembership(
       // A purged tombstone that came back would delete its key in the other region. The empty raise waits for a purge in progress.
       await store.raiseFloors([]);
       if (store.status().collectedBytes > 0) await store.compactNow();
+      if (store.status().collectedBytes > 0) {
+        const message = `the log of ${config.id} holds purged tombstones that compaction cannot remove, so it cannot join a region: start it on an empty data directory`;
+        throw new StoreError('NOT_READY', message);
+      }
       await store.resetFloors();
     },
   });

@@ -58,3 +58,21 @@ test('the purged tombstones of a new region are no writes, and delete nothing af
       for (const cluster of [eu, us]) assert.equal((await first(cluster).get({ key })).kind, 'found');
     },
   ));
+
+test('a node whose compaction leaves a purged tombstone behind does not join a region [slow]', () =>
+  withTwoRegions(
+    { seed: 2, partitions: 4, timing: { requestTimeoutMs: 500, floorMs: 1_000, floorLagMs: 5_000 } },
+    async (regions) => {
+      const { eu, us, world } = regions;
+      assert.equal((await first(us).delete({ key: keyOf(0) })).kind, 'stored');
+      await regions.until(() => us.nodes.every(({ store }) => store?.status().keys === 0));
+      // Compaction skips a corrupt segment.
+      Object.assign(us.nodes[2]?.store ?? assert.fail(), { compactNow: () => Promise.resolve() });
+
+      const home = { name: 'eu', ...first(eu).members.regions.offer() };
+      await first(us).members.regions.connect({ here: 'us', home: 'eu', other: home, isEmpty: true });
+      await world.sleep(5 * second);
+      const regionNames = us.nodes.map(({ api }) => api?.members.regions.regions?.here);
+      assert.deepEqual(regionNames, ['us', 'us', undefined]);
+    },
+  ));

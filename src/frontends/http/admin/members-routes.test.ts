@@ -187,7 +187,10 @@ test('without a majority the answer is 503 with the silent members', async (t) =
   harness.node.members.cancel = () =>
     Promise.reject(new StoreError('NO_MAJORITY', 'silent: n2, n3', { retryable: true }));
   const answer = await request(harness, 'POST', '/cluster/cancel');
-  assert.deepEqual(answer, { status: 503, body: { code: 'NO_MAJORITY', message: 'silent: n2, n3' } });
+  assert.deepEqual(answer, {
+    status: 503,
+    body: { code: 'NO_MAJORITY', message: 'silent: n2, n3', retryable: true },
+  });
 });
 
 test('an unreachable member can be replaced, but cannot hand over its data', async (t) => {

@@ -225,7 +225,11 @@ export async function replyToChange(
     if (!(error instanceof StoreError)) throw error;
     const { status } = httpStatusOf(error.code);
     const replyStatus = error.code === 'CONDITION_FAILED' ? 409 : error.code === 'ID_IN_USE' ? 400 : status;
-    exchange.refuse({ ...toErrorReply(error), status: replyStatus });
+    exchange.refuse({
+      ...toErrorReply(error),
+      status: replyStatus,
+      ...(error.retryable && { details: { retryable: true } }),
+    });
     return undefined;
   }
 }

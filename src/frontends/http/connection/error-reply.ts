@@ -20,6 +20,8 @@ export interface ErrorDetails {
   readonly timed_out?: boolean;
   /** The replicas that did not respond to a write. */
   readonly silent?: readonly string[];
+  /** Set if a change of the cluster was refused only for the moment, so that the same request may succeed later. */
+  readonly retryable?: true;
   /** The key whose condition or operation has aborted a transaction. */
   readonly key?: string;
   readonly key_base64?: string;

@@ -95,6 +95,7 @@ const errorSchema = z.looseObject({
   answered: z.int().optional(),
   required: z.int().optional(),
   timed_out: z.boolean().optional(),
+  retryable: z.boolean().optional(),
   silent: z.array(z.string()).optional().describe('the replicas that did not respond to the write'),
   key: z.string().optional().describe('the key whose condition or operation aborted a transaction'),
   key_base64: z.string().optional(),
