@@ -7,7 +7,10 @@ import { fileSchema } from './nodes-schema.ts';
 
 function list(fields: object): Readonly<Record<string, string>> {
   const nodes = [1, 2, 3].map((number) => ({ id: `n${number}`, addr: `127.0.0.1:${number}` }));
-  return listComparableSettings(parseNodesFile(JSON.stringify({ nodes, ...fields }), 'nodes.json'));
+  const { values, defaults } = listComparableSettings(
+    parseNodesFile(JSON.stringify({ nodes, ...fields }), 'nodes.json'),
+  );
+  return { ...defaults, ...values };
 }
 
 test('every field of the nodes file is compared, except those that may differ', () => {

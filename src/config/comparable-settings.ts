@@ -7,8 +7,18 @@
 
 import { formatDurability, type ClusterSettings } from './cluster-settings.ts';
 
-/** Returns each value as JSON, under its name in the file. Defaults are applied, and lists are sorted. */
-export function listComparableSettings(settings: ClusterSettings): Readonly<Record<string, string>> {
+/** Each value is JSON, under its name in the file. Lists are sorted. */
+export interface ComparableSettings {
+  /** Defaults are applied, except those in `defaults`. */
+  readonly values: Readonly<Record<string, string>>;
+  /** The values of the quorum settings that the file leaves out. */
+  readonly defaults: Readonly<Record<string, string>>;
+}
+
+/** compat(0.11.0): that release has other defaults for these, so its nodes would seem to have other files. */
+const changedDefaults: ReadonlySet<string> = new Set(['r', 'w', 'quorumMode']);
+
+export function listComparableSettings(settings: ClusterSettings): ComparableSettings {
   const { config } = settings;
   const values = {
     clusterName: config.clusterName,
@@ -27,5 +37,11 @@ export function listComparableSettings(settings: ClusterSettings): Readonly<Reco
     redisUnordered: [...new Set(settings.redisUnordered)].toSorted(),
     ...Object.fromEntries(Object.entries(config.timing).map(([name, value]) => [`timing.${name}`, value])),
   };
-  return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, JSON.stringify(value)]));
+  const entries = Object.entries(values).map(([name, value]) => [name, JSON.stringify(value)] as const);
+  const isDefault = ([name]: readonly [string, string]): boolean =>
+    changedDefaults.has(name) && !(name in settings.sharedFields);
+  return {
+    values: Object.fromEntries(entries.filter((entry) => !isDefault(entry))),
+    defaults: Object.fromEntries(entries.filter(isDefault)),
+  };
 }

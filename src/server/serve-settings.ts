@@ -418,7 +418,7 @@ function mergeSettings(settings: ClusterSettings, options: ServeOptions, node: C
     tls: settings.tls && resolveTlsPaths(settings.tls, node),
     nodesFile: path,
     fileSettings:
-      path === undefined ? undefined : { path: resolve(path), values: listComparableSettings(settings) },
+      path === undefined ? undefined : { path: resolve(path), ...listComparableSettings(settings) },
     warnings: [
       ...settings.warnings,
       ...engineWarnings(options.engine).map((warning) => `--engine: ${warning}`),

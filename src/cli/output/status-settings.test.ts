@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { member } from '../../../test/support/frontends/member-report.ts';
+import { listComparableSettings } from '../../config/comparable-settings.ts';
+import { parseNodesFile } from '../../config/nodes-file.ts';
 import { defaultQuorum, type NodeId, type QuorumSettings } from '../../core/config.ts';
 import { createInitialRecord } from '../../core/ring/cluster-record.ts';
 import { serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
@@ -104,4 +106,23 @@ test('quorums with which atomic updates need every replica get one warning, and 
   assert.match(adviseOn({ n: 2, r: 2, w: 2 }), /raise n to 3/);
   assert.match(adviseOn({ n: 3, r: 1, w: 3 }), /set r and w to 2/);
   assert.match(adviseOn(defaultQuorum), /its 3 copies.*: plan$/);
+});
+
+test('identical files need no edit while some nodes have the defaults of 0.11.0, but an edited file is named', () => {
+  const nodes = [1, 2, 3, 4, 5].map((number) => ({ id: `n${number}`, addr: `127.0.0.1:${number}` }));
+  const report = (id: string, settings: { readonly values: Record<string, string> }): MemberReport =>
+    member(id, { peers: { id, tls: null, peers: [], settings: { path: '/etc/nodes.json', ...settings } } });
+  const upgraded = (id: string, fields: object = {}): MemberReport =>
+    report(
+      id,
+      listComparableSettings(parseNodesFile(JSON.stringify({ nodes, n: 5, ...fields }), 'nodes.json')),
+    );
+  const former = report('n3', { values: { n: '5', r: '2', w: '2', quorumMode: '"sloppy"' } });
+  assert.deepEqual(warn(upgraded('n1'), upgraded('n2'), former), []);
+  assert.deepEqual(warn(upgraded('n1'), upgraded('n2', { w: 3, quorumMode: 'strict' })), []);
+  assert.equal(
+    warn(upgraded('n1'), upgraded('n2', { quorumMode: 'sloppy' }), former)[0],
+    'the settings differ: quorumMode is "strict" on n1; "sloppy" on n2',
+  );
+  assert.equal(warn(upgraded('n1', { w: 4 }), former)[0], 'the settings differ: w is 4 on n1; 2 on n3');
 });

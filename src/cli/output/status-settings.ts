@@ -19,7 +19,13 @@ interface SettingsReport {
 export function describeDifferentSettings(members: readonly SettingsReport[]): readonly string[] {
   const names = new Set(members.flatMap((member) => Object.keys(readValues(member))));
   const differences = [...names].flatMap((name) => {
-    const sides = listSides(members, (member) => readValues(member)[name]);
+    const written = listSides(members, (member) => readValues(member)[name]);
+    // compat(0.11.0): its nodes report their defaults as values, so only the other nodes are compared with the defaults of this release.
+    const effective = listSides(members, ({ peers }) => {
+      const { values, defaults } = peers?.settings ?? {};
+      return defaults && (values?.[name] ?? defaults[name]);
+    });
+    const sides = written.length > 1 && written.length >= effective.length ? written : effective;
     return sides.length > 1 ? `the settings differ: ${name} is ${sides.join('; ')}` : [];
   });
   if (differences.length === 0) return [];

@@ -166,7 +166,11 @@ export function repairWarnings(
   return warnings;
 }
 
-const fileSettingsSchema = z.object({ path: z.string(), values: z.record(z.string(), z.string()) });
+const fileSettingsSchema = z.object({
+  path: z.string(),
+  values: z.record(z.string(), z.string()),
+  defaults: z.record(z.string(), z.string()).optional(),
+});
 /** The nodes file or `joined.json` of a node, and what it set when the node started. Each value is JSON. */
 export type FileSettings = z.infer<typeof fileSettingsSchema>;
 
