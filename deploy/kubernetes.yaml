@@ -40,9 +40,7 @@ data:
           "id": "mini-dynamo-2"
         }
       ],
-      "partitions": 256,
-      "r": 2,
-      "w": 2
+      "partitions": 256
     }
 
 ---
@@ -145,9 +143,7 @@ spec:
                 "id": "mini-dynamo-2"
               }
             ],
-            "partitions": 256,
-            "r": 2,
-            "w": 2
+            "partitions": 256
           }
     spec:
       # How long `preStop` may wait for the others.

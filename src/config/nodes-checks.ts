@@ -158,7 +158,9 @@ function findTimingProblems(file: NodesFile): string[] {
 }
 
 export function resolveQuorum(file: NodesFile): QuorumSettings {
-  return { n: file.n ?? defaultQuorum.n, r: file.r ?? defaultQuorum.r, w: file.w ?? defaultQuorum.w };
+  const { n = defaultQuorum.n } = file;
+  const majority = Math.floor(n / 2) + 1;
+  return { n, r: file.r ?? majority, w: file.w ?? majority };
 }
 
 /** The timing settings of the file, with defaults applied. */

@@ -48,7 +48,7 @@ test('the nodes.json of the Go demo is read as it is', () => {
   );
   assert.equal(settings.config.partitions, 256);
   assert.deepEqual(settings.config.quorum, { n: 3, r: 2, w: 2 });
-  assert.equal(settings.config.quorumMode, 'sloppy');
+  assert.equal(settings.config.quorumMode, 'strict');
   assert.deepEqual(settings.durability, { mode: 'always' });
   assert.deepEqual(settings.config.timing, defaultTiming);
   assert.deepEqual(settings.warnings, []);
@@ -410,4 +410,15 @@ test('a dot that may separate thousands is never silently taken for a decimal po
   assert.equal(read({ r: '2.000' }).config.quorum.r, 2);
   assert.equal(read(withText('"scrubDays": 2.000')).config.scrubMs, 2 * 86_400_000);
   assert.equal(read({ clusterName: 'v2.000' }).config.clusterName, 'v2.000');
+});
+
+test('r and w default to a majority of n', () => {
+  const nodes = [1, 2, 3, 4, 5].map((number) => ({ id: `n${number}`, addr: `127.0.0.1:${number}` }));
+  const quorumOf = (fields: object): string =>
+    Object.values(parseNodesFile(JSON.stringify({ nodes, ...fields }), 'nodes.json').config.quorum).join('/');
+  assert.deepEqual(
+    [1, 2, 3, 4, 5].map((n) => quorumOf({ n })),
+    ['1/1/1', '2/2/2', '3/2/2', '4/3/3', '5/3/3'],
+  );
+  assert.equal(quorumOf({ n: 5, w: 4 }), '5/3/4');
 });

@@ -107,8 +107,8 @@ export interface NodeConfig extends SharedSettings {
   readonly upgrade?: 'automatic' | 'manual';
   readonly quorum: QuorumSettings;
   /**
-   * With `sloppy` (the default), a fallback node that stores a write for an unreachable replica counts towards W. With `strict` it does
-   * not.
+   * With `strict` (the default), only replicas count towards R and W, and a write first asks them for its key's timestamp. With `sloppy`,
+   * a write takes one round trip, and a fallback node that stores it for an unreachable replica counts towards W.
    */
   readonly quorumMode: 'sloppy' | 'strict';
   readonly valueBytesMax: number;

@@ -31,7 +31,10 @@ test('watching a run does not change it, and shows hints, handoff and tombstones
   assert.equal(reports.get('')?.traceHash, traceHash);
 
   const deleted = reports.get('delete n1 cart/1');
-  assert.match(captionsOf(deleted), /^n1 sends the write to n2\. .*n1 keeps a hint for n3\./);
+  assert.match(
+    captionsOf(deleted),
+    /^n1 asks n2 for .*n1 sends the write to n2\. .*n1 keeps a hint for n3\./,
+  );
   assert.deepEqual(
     deleted?.nodes.map(({ state, copies, hints }) => [state, copies[0]?.value, copies[0]?.isNewest, hints]),
     [

@@ -91,7 +91,7 @@ test('a replica that hangs gets a hint at the deadline', () =>
   }));
 
 test('writes stored on fallbacks can be read while the replicas are down', () =>
-  withCluster({ nodes: 5 }, async ({ world, owners, others }) => {
+  withCluster({ quorumMode: 'sloppy', nodes: 5 }, async ({ world, owners, others }) => {
     kill(owners[0]);
     kill(owners[1]);
     await world.sleep(second);
@@ -112,7 +112,7 @@ test('a fallback that holds nothing does not prove that a key is missing', () =>
   }));
 
 test('a write that misses its quorum is unknown, says how many acknowledged, and may surface', () =>
-  withCluster({}, async ({ world, cluster, owners }) => {
+  withCluster({ quorumMode: 'sloppy' }, async ({ world, cluster, owners }) => {
     kill(owners[1]);
     kill(owners[2]);
     await world.sleep(second);
@@ -128,10 +128,9 @@ test('a write that misses its quorum is unknown, says how many acknowledged, and
 test('under a strict quorum, a hint does not make up for a replica', () =>
   withCluster({ nodes: 5, quorumMode: 'strict' }, async ({ world, owners, others }) => {
     kill(owners[0]);
-    kill(owners[1]);
     await world.sleep(second);
-    const outcome = await put(others[0], 'a');
-    assert.ok(outcome.kind === 'unknown' && outcome.acknowledged === 1);
+    const outcome = await apiOf(others[0]).put({ key, value: bytes('a'), w: 3 });
+    assert.ok(outcome.kind === 'unknown' && outcome.acknowledged === 2);
   }));
 
 test('a request may be strict in a sloppy cluster, and sloppy in a strict one', async () => {
@@ -145,11 +144,11 @@ test('a request may be strict in a sloppy cluster, and sloppy in a strict one', 
       assert.equal((await node.put({ key, value, quorumMode: 'sloppy' })).kind, 'stored');
       assert.equal(readText(await node.get({ key, quorumMode: 'sloppy' })), 'a');
       const strictly = await node.put({ key, value, quorumMode: 'strict' });
-      assert.ok(strictly.kind === 'unknown' && strictly.acknowledged === 1);
+      assert.equal(strictly.kind, 'refused');
       const outcome = await node.get({ key, quorumMode: 'strict' });
       assert.ok(outcome.kind === 'unavailable' && outcome.answered === 1, outcome.kind);
       const deleted = await node.delete({ key, quorumMode: 'strict' });
-      assert.equal(deleted.kind, 'unknown');
+      assert.equal(deleted.kind, 'refused');
     });
   }
 });
@@ -242,7 +241,7 @@ for (const [where, offsetMs] of [
 }
 
 test('timestamps that a lone node took from a clock an hour ahead block only that node', () =>
-  withCluster({}, async ({ world, cluster, nodes }) => {
+  withCluster({ quorumMode: 'sloppy' }, async ({ world, cluster, nodes }) => {
     const [n1, n2, n3] = nodes;
     for (const node of nodes) kill(node);
     n3.hardware.jump(3_600_000);
@@ -314,7 +313,7 @@ test('nodes whose disks were all full become ready once there is space, even wit
   }));
 
 test('readiness reports whether a read and a write through the node would succeed [slow]', () =>
-  withCluster({}, async ({ world, cluster, nodes }) => {
+  withCluster({ quorumMode: 'sloppy' }, async ({ world, cluster, nodes }) => {
     const [n1, n2, n3] = nodes;
     const ready = (): string => {
       const { read, write } = apiOf(n1).readiness();

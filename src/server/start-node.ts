@@ -213,7 +213,7 @@ async function writeNodesFile(
     id: initialMemberId(index),
     addr: formatAddress(member),
   }));
-  const text = JSON.stringify({ nodes, ...defaultQuorumFor(nodes.length), ...settings }, undefined, 2);
+  const text = JSON.stringify({ nodes, n: defaultQuorumFor(nodes.length).n, ...settings }, undefined, 2);
   const checkedSettings = parseNodesFile(text, path);
   await disk.makeDirectory('');
   await writeAtomically(disk, nodesFileName, (file) => file.write([Buffer.from(`${text}\n`)], 0));

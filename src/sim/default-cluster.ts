@@ -34,7 +34,7 @@ export function createDefaultCluster(
       clusterName: 'simulated',
       partitions: choosePartitionCount(nodeCount, 16),
       quorum: { n: 3, r: 2, w: 2 },
-      quorumMode: 'sloppy',
+      quorumMode: 'strict',
       valueBytesMax: storageLimits.valueBytesDefault,
       timing: defaultTiming,
       ...options.config,

@@ -93,8 +93,12 @@ describe('SimCluster', () => {
       const [first, other, third, spare] = [at(nodes, 0), at(nodes, 1), at(nodes, 2), at(nodes, 3)];
       cluster.network.partition([first.id, other.id], [third.id, spare.id]);
       await world.sleep(8 * second);
-      const minority = await client.put(third, key, 100);
-      assert.equal(minority.end?.outcome.kind, 'unknown');
+      const minority = await third.api?.put({
+        key: new TextEncoder().encode(key),
+        value: new Uint8Array(1),
+        quorumMode: 'sloppy',
+      });
+      assert.equal(minority?.kind, 'stored');
       const majority = await client.put(first, key, 100);
       assert.equal(majority.end?.outcome.kind, 'stored');
       // The replica and the hint for another replica are two answers, but neither shows the acknowledged write.

@@ -56,10 +56,10 @@ describe('simulate for applications', () => {
       assert.equal((await cluster.client('n2').put('k', 'new')).kind, 'stored');
       const alone = await cluster.client('n1').get('k');
       assert.deepEqual([alone.kind, alone.code], ['unavailable', 'QUORUM_NOT_MET']);
-      assert.equal((await cluster.client('n1').delete('k')).kind, 'unknown');
+      assert.equal((await cluster.client('n1').delete('k')).kind, 'refused');
       cluster.heal();
       await cluster.untilHealthy();
-      assert.equal((await cluster.client('n1').get('k', { r: 3 })).kind, 'missing');
+      assert.equal((await cluster.client('n1').get('k', { r: 3 })).kind, 'found');
     });
   });
 

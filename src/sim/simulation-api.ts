@@ -46,7 +46,7 @@ export interface SimulationOptions {
   readonly r?: number;
   /** Replicas that must durably store a write; a majority of `n` by default. */
   readonly w?: number;
-  /** With `strict`, hints on fallback nodes do not count toward W; `sloppy` by default. */
+  /** With `sloppy`, hints on fallback nodes count toward W; `strict` by default. */
   readonly quorumMode?: 'sloppy' | 'strict';
   /** Overrides of the nodes' timeouts and intervals, in whole milliseconds, each at most one day. */
   readonly timing?: Partial<Timing>;
@@ -107,7 +107,7 @@ interface Settings {
 }
 
 function resolveSettings(options: SimulationOptions): Settings {
-  const { nodes = 3, quorumMode = 'sloppy' } = options;
+  const { nodes = 3, quorumMode = 'strict' } = options;
   const n = options.n ?? Math.min(nodes, 3);
   const majority = Math.floor(n / 2) + 1;
   const { r = majority, w = majority } = options;

@@ -295,7 +295,7 @@ async function writeConfigs(
         addr: `127.0.0.1:${node.port}`,
         peerAddr: `127.0.0.1:${peerPortOf(node)}`,
       })),
-      ...defaultQuorumFor(count),
+      n: defaultQuorumFor(count).n,
       ...settings,
     };
     const configPath = configs[index] ?? '';

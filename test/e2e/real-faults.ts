@@ -7,7 +7,7 @@
  * In `mix`, clients also send plain writes and atomic updates to the same keys. Options for `mix`:
  *
  *   --nodes 5                   three by default; each key has three replicas
- *   --strict                    strict quorums instead of the default, sloppy ones
+ *   --sloppy                    sloppy quorums instead of the default, strict ones
  *   --upgrade-from 4a021705     the nodes begin with that release, and are upgraded one by one in the first half
  *
  * `--history FILE` saves the history of the put/get/delete clients in the format of `mini-dynamo simulate --history`. The exit code is 0 if
@@ -46,7 +46,7 @@ const { values } = parseArgs({
     seed: { type: 'string', default: String(Math.floor(Math.random() * 2 ** 32)) },
     seconds: { type: 'string', default: '15' },
     nodes: { type: 'string', default: '3' },
-    strict: { type: 'boolean', default: false },
+    sloppy: { type: 'boolean', default: false },
     'upgrade-from': { type: 'string' },
     // Internal: the entry point of the `--upgrade-from` release. The outer process installs it, since the namespaces have no internet
     // access.
@@ -71,8 +71,7 @@ if (values.story === 'list') {
 }
 
 async function runOutside(chosen: readonly Story[]): Promise<number> {
-  const needsClocks = chosen.some(({ name, options }) => name !== 'mix' && options?.fakeClocks === true);
-  const noClocks = needsClocks && fakeClockLibrary() === undefined;
+  const noClocks = fakeClockLibrary() === undefined;
   const problem = checkNamespaceSupport() ?? (noClocks ? 'libfaketime is not installed' : undefined);
   if (problem !== undefined) {
     console.log(problem);
@@ -178,7 +177,7 @@ function randomMix(): Story {
   return {
     name: 'mix',
     title: 'faults of all kinds, drawn from the seed',
-    options: { fakeClocks: true, nodes, quorumMode: values.strict ? 'strict' : undefined, formerMain },
+    options: { nodes, quorumMode: values.sloppy ? 'sloppy' : undefined, formerMain },
     mixesWrites: true,
     async run(cluster) {
       const random = new SimRandom(seed);

@@ -243,7 +243,7 @@ export const membersMutations: readonly Mutation[] = [
     name: 'members-sloppy-losses-are-told',
     guarantee: 'the plan says if removed members may have acknowledged writes among themselves',
     file: 'src/core/ring/cluster-record.ts',
-    find: "quorumMode === 'sloppy' && lostCount > 0",
+    find: 'lostCount > 0 && absentCount >= quorum.w',
     replace: 'lostCount < 0',
     tests: ['src/core/ring/cluster-record.test.ts'],
   },

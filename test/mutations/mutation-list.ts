@@ -34,6 +34,7 @@ import { slowReplicaMutations } from './slow-replica-mutations.ts';
 import { peerTlsMutations } from './peer-tls-mutations.ts';
 import { pipelineMutations } from './pipeline-mutations.ts';
 import { proxyMutations } from './proxy-mutations.ts';
+import { timestampQueryMutations } from './timestamp-query-mutations.ts';
 import { quorumWriteMutations } from './quorum-write-mutations.ts';
 import { redisMutations } from './redis-mutations.ts';
 import { regressionMutations } from './regression-mutations.ts';
@@ -56,6 +57,7 @@ import { workerMutations } from './worker-mutations.ts';
 export const mutations: readonly Mutation[] = [
   ...replicaMutations,
   ...quorumWriteMutations,
+  ...timestampQueryMutations,
   ...consensusMutations,
   ...lateWriteMutations,
   ...pageMutations,

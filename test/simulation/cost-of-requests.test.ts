@@ -7,11 +7,11 @@ import { withCountedCluster } from '../support/sim/counted-cluster.ts';
 const keys = Array.from({ length: 100 }, (_, index) => `key:${index}`);
 
 for (const [nodes, most] of [
-  [3, { set: 4, mget: 8, incr: 4 }],
-  [5, { set: 8, mget: 16, incr: 50 }],
-  [9, { set: 16, mget: 32, incr: 130 }],
+  [3, { set: 6, mget: 8, incr: 4 }],
+  [5, { set: 16, mget: 16, incr: 50 }],
+  [9, { set: 32, mget: 32, incr: 130 }],
 ] as const) {
-  test(`100 requests through one of ${nodes} nodes share one message to each peer [slow]`, () =>
+  test(`100 requests through one of ${nodes} nodes share one message to each peer in each phase [slow]`, () =>
     withCountedCluster({ nodes }, async (counted) => {
       const client = counted.connect();
       const askAll = (command: (key: string) => string, expected: unknown) => async (): Promise<void> =>
@@ -37,8 +37,8 @@ for (const [nodes, most] of [
   test(`at a replica among ${nodes} nodes, SET and UNLINK of a key under consensus take one round trip [slow]`, () =>
     withCountedCluster({ nodes, roundTripMs: 20 }, async (counted) => {
       const client = counted.connect(counted.replicasOf('session')[0]);
+      assert.equal(await counted.countRoundTrips(() => client.call('SET session a EX 600')), 2);
       for (const [command, expected] of [
-        ['SET session a EX 600', 'OK'],
         ['EXPIRE session 600', 1],
         ['SET session b EX 600', 'OK'],
         ['GET session', 'b'],

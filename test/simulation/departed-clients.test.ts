@@ -314,42 +314,15 @@ async function holdThroughPause<Sent>(stage: Stage, send: () => Sent): Promise<{
   return { sent };
 }
 
-test('a pause that outlasts the timeout restamps a held write, and the writes behind it [slow]', (context) =>
+test('a held write is refused after a pause that outlasts its timeout, although its client still waits [slow]', (context) =>
   withStage(context, false, async (stage) => {
-    const [node, key] = [stage.node(1), bytes('k')];
-    const { sent } = await holdThroughPause(stage, () => node.put({ key, value: bytes('old') }));
-    const resumedAtMs = node.wallNow();
-    const [held, behind] = await Promise.all([sent, node.put({ key, value: bytes('new') })]);
-    assert.ok(held.kind === 'stored' && held.dot.wallMs >= resumedAtMs);
-    assert.deepEqual([behind.kind, await stage.read('k')], ['stored', 'new']);
-  }));
-
-test('a restamped write waits until the bound of the clock is on disk [slow]', (context) =>
-  withStage(context, false, async (stage) => {
-    const dots: Dot[] = [];
     const { sent } = await holdThroughPause(stage, () =>
-      stage
-        .node(1)
-        .put({ key: bytes('k'), value: bytes('old'), onDotAssigned: (dot) => void dots.push(dot) }),
-    );
-    stage.machine(1).diskHang.begin('fsyncs');
-    await stage.world.sleep(second / 2);
-    assert.equal(dots.length, 0);
-    stage.machine(1).diskHang.end();
-    assert.deepEqual([(await sent).kind, dots.length], ['stored', 1]);
-  }));
-
-test('a held write is not restamped if its client has left at once [slow]', (context) =>
-  withStage(context, false, async (stage) => {
-    const client = { isDisconnected: true, presence: new ClientPresence() };
-    client.presence.hasLeftAtOnce = true;
-    const { sent } = await holdThroughPause(stage, () =>
-      stage.node(1).put({ key: bytes('k'), value: bytes('old'), client }),
+      stage.node(1).put({ key: bytes('k'), value: bytes('old'), quorumMode: 'sloppy' }),
     );
     assert.deepEqual([(await sent).kind, await stage.read('k')], ['refused', 'first']);
   }));
 
-test('a disk stall that ends just before the timeout restamps no write [slow]', (context) =>
+test('a disk stall that ends just before the timeout sends no write late [slow]', (context) =>
   withStage(context, false, async (stage) => {
     const key = bytes('k');
     stage.machine(1).diskHang.begin('fsyncs');

@@ -294,33 +294,36 @@ test('a round rewrites a stub as a tombstone, even if the clocks have been set b
 });
 
 test('a stub that is replayed from a hint wins over the value that Paxos rewrote meanwhile [slow]', () =>
-  withOutage({ nodes: 5 }, async ({ ask, wait, compact, cluster, survivors, recover }) => {
-    const [coordinator, fallback] = survivors;
-    const ownersOf = (key: string): readonly string[] =>
-      coordinator.api?.placementOf(bytes(key)).owners ?? [];
-    const key = Array.from({ length: 200 }, (_, at) => `k${at}`).find((each) =>
-      [coordinator, fallback].every(({ id }) => !ownersOf(each).includes(id)),
-    );
-    assert.ok(key !== undefined);
-    const owners = cluster.nodes.filter(({ id }) => ownersOf(key).includes(id));
-    assert.equal(await ask(`SET ${key} old NX`), 'OK');
-    cluster.network.partition(
-      [coordinator.id, fallback.id],
-      owners.map(({ id }) => id),
-    );
-    await wait(5);
-    assert.equal(await ask(`SET ${key} ${value} EX 1`), 'OK');
-    await wait(1);
-    assert.equal(await ask(`SET ${key} other NX`, owners[0]), null);
-    await wait(30);
-    await compact();
-    assert.equal((await coordinator.store?.findHint(bytes(key), murmurHash(bytes(key))))?.isStub, true);
-    for (const node of cluster.nodes) node.hardware.jump(-hourMs);
-    cluster.network.heal();
-    await wait(10);
-    await recover();
-    assert.equal(await ask(`GET ${key}`), null);
-  }));
+  withOutage(
+    { nodes: 5, quorumMode: 'sloppy' },
+    async ({ ask, wait, compact, cluster, survivors, recover }) => {
+      const [coordinator, fallback] = survivors;
+      const ownersOf = (key: string): readonly string[] =>
+        coordinator.api?.placementOf(bytes(key)).owners ?? [];
+      const key = Array.from({ length: 200 }, (_, at) => `k${at}`).find((each) =>
+        [coordinator, fallback].every(({ id }) => !ownersOf(each).includes(id)),
+      );
+      assert.ok(key !== undefined);
+      const owners = cluster.nodes.filter(({ id }) => ownersOf(key).includes(id));
+      assert.equal(await ask(`SET ${key} old NX`), 'OK');
+      cluster.network.partition(
+        [coordinator.id, fallback.id],
+        owners.map(({ id }) => id),
+      );
+      await wait(5);
+      assert.equal(await ask(`SET ${key} ${value} EX 1`), 'OK');
+      await wait(1);
+      assert.equal(await ask(`SET ${key} other NX`, owners[0]), null);
+      await wait(30);
+      await compact();
+      assert.equal((await coordinator.store?.findHint(bytes(key), murmurHash(bytes(key))))?.isStub, true);
+      for (const node of cluster.nodes) node.hardware.jump(-hourMs);
+      cluster.network.heal();
+      await wait(10);
+      await recover();
+      assert.equal(await ask(`GET ${key}`), null);
+    },
+  ));
 
 test('below the new compatibility level, values are kept whole [slow]', () =>
   withOutage({ foundingLevel: featureLevels.strippedValues - 1, upgrade: 'manual' }, async (outage) => {

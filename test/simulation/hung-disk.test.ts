@@ -133,7 +133,7 @@ for (const [name, isReplica, kind] of [
   ['a node that is no replica', false, 'unknown'],
 ] as const) {
   test(`a plain write of a consensus key through ${name} is dropped if its client leaves while its round waits for the disk`, () =>
-    withSimCluster({ nodes: 5 }, async ({ cluster, machine, node, nodes, world }) => {
+    withSimCluster({ nodes: 5, quorumMode: 'sloppy' }, async ({ cluster, machine, node, nodes, world }) => {
       const key = Array.from({ length: 50 }, (_, index) => keyOf(index)).find(
         (each) => node(1).placementOf(each).owners.includes(machine(1).id) === isReplica,
       );

@@ -83,7 +83,7 @@ const hash = { add: 'HSET big #', whole: 'HGETALL big', page: 'HSCAN big 0 COUNT
 
 /** Sends 1,200 writes of different keys through the first node. A refused write is sent again. Resolves to the number of requests. */
 async function flood({ open, slowDown }: Stage, clientCount: number): Promise<number> {
-  slowDown(1, 400);
+  slowDown(1, 160);
   let requestCount = 0;
   await atOnce(clientCount, (index) => {
     const client = open();

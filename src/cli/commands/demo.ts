@@ -1,5 +1,5 @@
 /**
- * `mini-dynamo demo`: runs and checks failure scenarios on temporary clusters. The last scenario runs without hinted handoff.
+ * `mini-dynamo demo`: runs and checks failure scenarios on temporary clusters.
  *
  * The nodes are real processes with their own ports and a temporary data folder, so `./data` and any running cluster are unaffected. If a
  * step fails, the folder is kept so that the logs can be inspected.
@@ -9,7 +9,7 @@ import { Command } from 'commander';
 
 import { CommandFailure } from '../../program/command-failure.ts';
 import { withExamples } from '../options/command-options.ts';
-import { scenarios, type DemoScenario } from '../demo/demo-scenarios.ts';
+import { demoParts, type DemoScenario } from '../demo/demo-scenarios.ts';
 import { StepRunner } from '../demo/step-runner.ts';
 import { jsonOption, printJson, printText, type JsonOptions } from '../options/json-option.ts';
 import { TemporaryCluster } from '../../testing/temporary-cluster.ts';
@@ -18,7 +18,7 @@ const interruptedExitCode = 130;
 
 export const demoCommand = withExamples(
   new Command('demo')
-    .description('run five failure scenarios on temporary clusters of real processes')
+    .description('run six failure scenarios on temporary clusters of real processes')
     .addOption(jsonOption())
     .action(demo),
   [['demo', '']],
@@ -26,14 +26,9 @@ export const demoCommand = withExamples(
 
 async function demo(options: JsonOptions): Promise<void> {
   const runner = new StepRunner((line) => printText(options, line));
-  const [withHints, withoutHints] = [
-    scenarios.filter(({ hintedHandoff }) => hintedHandoff !== false),
-    scenarios.filter(({ hintedHandoff }) => hintedHandoff === false),
-  ];
-  const settings = { hintedHandoff: false };
   try {
-    await runOnCluster(await TemporaryCluster.create({ nodes: 3 }), withHints, runner, options);
-    await runOnCluster(await TemporaryCluster.create({ nodes: 3, settings }), withoutHints, runner, options);
+    for (const { cluster, scenarios } of demoParts)
+      await runOnCluster(await TemporaryCluster.create(cluster), scenarios, runner, options);
   } finally {
     printJson(options, runner.report);
   }
@@ -52,7 +47,10 @@ async function runOnCluster(
   };
   process.once('SIGINT', onSignal).once('SIGTERM', onSignal);
   const gap = runner.passedCount === 0 ? '' : '\n';
-  printText(options, `${gap}Starting a temporary three-node cluster in ${cluster.folder}.`);
+  printText(
+    options,
+    `${gap}Starting a temporary cluster of ${cluster.ids.length} nodes in ${cluster.folder}.`,
+  );
   const failedTitle = await runScenarios(cluster, selectedScenarios, runner);
   if (failedTitle !== undefined) {
     await cluster.kill(...cluster.ids);
@@ -70,7 +68,7 @@ async function runScenarios(
   selectedScenarios: readonly DemoScenario[],
   runner: StepRunner,
 ): Promise<string | undefined> {
-  const isUp = await runner.step('three nodes are up and ready', async () => {
+  const isUp = await runner.step('the nodes are up and ready', async () => {
     await cluster.start();
   });
   if (!isUp) return 'Start';

@@ -55,34 +55,6 @@ test(
 );
 
 test(
-  'init names the choice of quorumMode once there are more machines than copies, on standard error',
-  { skip },
-  async (context) => {
-    const cwd = await temporaryFolder(context);
-    const init = (...args: string[]): string => {
-      const { status, stdout, stderr } = spawnSync(process.execPath, [mainPath(), 'init', ...args], {
-        cwd,
-        encoding: 'utf8',
-      });
-      assert.equal(status, 0, stderr);
-      assert.doesNotMatch(stdout, /quorumMode/);
-      return stderr;
-    };
-    const advice =
-      /^With more machines than copies, .*stale reads.*production\.md#sloppy-or-strict-quorums\n$/;
-    const three = ['a=10.0.0.1', 'b=10.0.0.2', 'c=10.0.0.3'];
-    assert.match(init('four', ...three, 'd=10.0.0.4'), advice);
-    assert.equal(init('shop', ...three), '');
-    init('small', 'a=10.0.0.1');
-    assert.doesNotMatch(init('small', '--add', 'b=10.0.0.2'), /quorumMode/);
-    assert.match(init('shop', '--add', 'd=10.0.0.4'), advice);
-    const path = join(cwd, 'shop/nodes.json');
-    writeFileSync(path, readFileSync(path, 'utf8').replace('{', '{ "quorumMode": "strict",'));
-    assert.equal(init('shop', '--add', 'e=10.0.0.5'), '');
-  },
-);
-
-test(
   'init --scripts replaces only outdated scripts, and keeps their machines and the former files',
   { skip },
   async (context) => {

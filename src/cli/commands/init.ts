@@ -19,7 +19,7 @@ import {
   replaceCa,
   updateScripts,
 } from '../init/cluster-folder.ts';
-import { formatCopiesAdvice, formatQuorumAdvice } from '../init/copies-advice.ts';
+import { formatCopiesAdvice } from '../init/copies-advice.ts';
 import { parseHost, parseMachines, type Machine } from '../init/machines.ts';
 import { planRelease, readRelease } from '../init/kubernetes-release.ts';
 import { addPods, createRelease, updateSecrets } from '../init/kubernetes-steps.ts';
@@ -159,7 +159,7 @@ async function init(folder: string, args: readonly string[], options: InitOption
     const { release, pods } = planRelease(args, { namespace, appNamespaces });
     const clusterName = chooseClusterName(folder, options);
     await createRelease(folder, release, { ...options, clusterName, machines: pods, hosts });
-    return await printQuorumAdvice(folder);
+    return;
   }
   if (appNamespaces.length > 0)
     throw new UsageFailure(
@@ -192,14 +192,9 @@ async function init(folder: string, args: readonly string[], options: InitOption
     await (release === undefined
       ? writeMachines(folder, args, { ...options, hosts })
       : addPods(folder, release, { args, hosts }));
-    return await printQuorumAdvice(folder);
+    return;
   }
   if (release !== undefined) await updateSecrets(folder, release);
-}
-
-async function printQuorumAdvice(folder: string): Promise<void> {
-  const advice = await formatQuorumAdvice(folder);
-  if (advice !== undefined) printDiagnostic(advice);
 }
 
 async function replaceScripts(folder: string, args: readonly string[]): Promise<void> {

@@ -6,6 +6,8 @@
  */
 
 import { hasStatus, formatStatus } from '../../program/api-client/key-client.ts';
+import { replyFields } from '../../program/api-client/reply-fields.ts';
+import { callRoute, toInspectedNode } from '../../program/api-client/typed-request.ts';
 import { expect, type StepRunner } from './step-runner.ts';
 import type { TemporaryCluster } from '../../testing/temporary-cluster.ts';
 import { waitUntil } from '../../program/wait-until.ts';
@@ -18,13 +20,17 @@ const restartKeyCount = 100;
 
 export interface DemoScenario {
   readonly title: string;
-  /** False if the scenario needs a cluster with hinted handoff turned off. */
-  readonly hintedHandoff?: false;
   /** Runs the steps. Resolves to false as soon as a step fails. */
   readonly run: (cluster: TemporaryCluster, runner: StepRunner) => Promise<boolean>;
 }
 
-export const scenarios: readonly DemoScenario[] = [
+/** Scenarios that run on one cluster, in order. */
+export interface DemoPart {
+  readonly cluster: Parameters<typeof TemporaryCluster.create>[0];
+  readonly scenarios: readonly DemoScenario[];
+}
+
+const defaultScenarios: readonly DemoScenario[] = [
   { title: '1. A write while a node is dead reaches that node later', run: runHandoff },
   { title: '2. A deleted key does not come back', run: runDelete },
   {
@@ -32,10 +38,27 @@ export const scenarios: readonly DemoScenario[] = [
     run: runCatchUp,
   },
   { title: '4. A restart keeps the data, after a clean stop and after a power cut', run: runRestart },
+];
+
+export const demoParts: readonly DemoPart[] = [
+  { cluster: { nodes: 3 }, scenarios: defaultScenarios },
   {
-    title: `5. The same ${missedWriteCount} writes with hints switched off: anti-entropy alone`,
-    hintedHandoff: false,
-    run: runCatchUpWithoutHints,
+    cluster: { nodes: 3, settings: { hintedHandoff: false } },
+    scenarios: [
+      {
+        title: `5. The same ${missedWriteCount} writes with hints switched off: anti-entropy alone`,
+        run: runCatchUpWithoutHints,
+      },
+    ],
+  },
+  {
+    cluster: { nodes: 5 },
+    scenarios: [
+      {
+        title: '6. With two replicas dead, a strict quorum refuses a write, and a sloppy one accepts it',
+        run: runSloppyQuorum,
+      },
+    ],
   },
 ];
 
@@ -126,6 +149,46 @@ function runCatchUpWithoutHints(cluster: TemporaryCluster, runner: StepRunner): 
       async () => {
         for (const key of keys.slice(1)) await expectLocal(cluster, 'n3', key, `value of ${key}`);
         await expectTombstone(cluster, 'n3', 'story-5-1');
+      },
+    ],
+  ]);
+}
+
+async function runSloppyQuorum(cluster: TemporaryCluster, runner: StepRunner): Promise<boolean> {
+  const key = 'story-6';
+  const ring = await callRoute(toInspectedNode(cluster.node('n1').address), 'GET /debug/ring', {
+    query: { key },
+  });
+  const [survivor = '', ...dead] = ring.key?.owners ?? [];
+  const fallbacks = cluster.ids.filter((id) => id !== survivor && !dead.includes(id));
+  const deadText = dead.join(' and ');
+  return await runSteps(runner, [
+    [`${deadText}, two of the key's three replicas, are killed (SIGKILL)`, () => cluster.kill(...dead)],
+    [
+      'a write with the default, strict quorum is refused, and changes nothing',
+      async () => {
+        const reply = await cluster.client(survivor).put(key, 'strict');
+        const isRefused = hasStatus(reply, 503) && replyFields(reply.body).get('outcome') === 'not-applied';
+        expect(isRefused, `PUT ${key} at ${survivor} returned ${formatStatus(reply)}`);
+      },
+    ],
+    [
+      'a write with ?mode=sloppy is acknowledged',
+      async () => {
+        const reply = await cluster.client(survivor).put(key, 'sloppy', '?mode=sloppy');
+        expect(hasStatus(reply, 204), `PUT ${key} at ${survivor} returned ${formatStatus(reply)}`);
+      },
+    ],
+    [
+      `${fallbacks.join(' and ')}, which are no replicas, store hints`,
+      () => expectHints(cluster, fallbacks, (count) => count >= 2),
+    ],
+    [`${deadText} are started again`, () => cluster.start(...dead)],
+    ['the hints are delivered', () => expectHints(cluster, cluster.ids, (count) => count === 0)],
+    [
+      `${deadText} have the record on their own disks`,
+      async () => {
+        for (const id of dead) await expectLocal(cluster, id, key, 'sloppy');
       },
     ],
   ]);

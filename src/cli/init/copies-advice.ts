@@ -1,5 +1,5 @@
 /**
- * What `init` says about a cluster with fewer than three copies, or with more machines than copies. It writes no higher `n` itself, because
+ * What `init` says about a cluster with fewer than three copies. It writes no higher `n` itself, because
  * a new machine with that `n` would not be ready until all the others had it too.
  */
 
@@ -34,19 +34,6 @@ export async function formatCopiesAdvice(folder: string): Promise<string | undef
     '',
     `Requests fail ${n === 1 ? 'from the restart until the data is copied' : 'during the restart'}: ${raiseRunbook}`,
   ].join('\n');
-}
-
-/** One line on the choice of `quorumMode`; undefined if the cluster has no fallbacks, or if its quorums are strict. */
-export async function formatQuorumAdvice(folder: string): Promise<string | undefined> {
-  const path = join(folder, 'nodes.json');
-  const { quorum, quorumMode } = parseNodesFile(await readJsonText(path, ''), path).config;
-  // A cluster with fewer copies is told to raise them instead.
-  const copyCount = Math.max(quorum.n, defaultQuorum.n);
-  if (quorumMode === 'strict' || (await listAllEntries(folder)).length <= copyCount) return undefined;
-  return (
-    'With more machines than copies, the default quorumMode keeps writes available through fallbacks, but can then give stale reads under ' +
-    'partitions or double failures: docs/operations/production.md#sloppy-or-strict-quorums'
-  );
 }
 
 /** A machine from `--add` is listed only in its own nodes file. */

@@ -113,18 +113,17 @@ describe('a member that leaves', () => {
   });
 });
 
-test('under sloppy quorums, members that are removed together may hold the only copies of acknowledged writes', () => {
-  const inDanger = (numbers: readonly number[], quorumMode: 'sloppy' | 'strict'): number => {
+test('whatever the quorum mode, members that are removed together may hold the only copies of acknowledged writes', () => {
+  const inDanger = (numbers: readonly number[]): number => {
     const known = withDisks(addMembers(initialRecord(6), [member(7)]), (each) =>
       each === id(7) ? '' : 'known',
     );
     const wishes = new Map(numbers.map((number) => [id(number), { go: 'remove' as const }]));
-    return planRebalance(stageChanges(known, wishes, quorum), { quorum, quorumMode }).endangered.length;
+    return planRebalance(stageChanges(known, wishes, quorum), { quorum }).endangered.length;
   };
-  assert.equal(inDanger([6], 'sloppy'), 0);
-  assert.equal(inDanger([5, 6], 'sloppy'), 64);
-  assert.ok(inDanger([5, 6], 'strict') < 64, 'only where they own most copies');
-  assert.equal(inDanger([6, 7], 'sloppy'), 0, 'n7 has never been here');
+  assert.equal(inDanger([6]), 0);
+  assert.equal(inDanger([5, 6]), 64);
+  assert.equal(inDanger([6, 7]), 0, 'n7 has never been here');
 });
 
 describe('the workers of a removed node', () => {
@@ -142,8 +141,7 @@ describe('the workers of a removed node', () => {
       new Map(numbers.map((number) => [id(number), { go: 'remove' as const }])),
       quorum,
     );
-  const inDanger = (record: ClusterRecord): number =>
-    planRebalance(record, { quorum, quorumMode: 'sloppy' }).endangered.length;
+  const inDanger = (record: ClusterRecord): number => planRebalance(record, { quorum }).endangered.length;
 
   test('count as one lost copy', () => {
     assert.equal(inDanger(remove(found(3), [1, 2])), 0);
@@ -203,18 +201,13 @@ describe('a member that was removed', () => {
     assert.deepEqual([never.members.length, never.removed], [3, undefined]);
   });
 
-  test('may share the only copies of acknowledged writes with other removed members, if quorums are sloppy', () => {
-    const inDanger = (record: ClusterRecord, quorumMode: 'sloppy' | 'strict'): number =>
-      planRebalance(record, { quorum, quorumMode }).endangered.length;
+  test('may share the only copies of acknowledged writes with other removed members', () => {
+    const inDanger = (record: ClusterRecord): number => planRebalance(record, { quorum }).endangered.length;
     const one = stage(known(6), 6, { go: 'remove' });
-    assert.deepEqual([inDanger(one, 'sloppy'), inDanger(one, 'strict')], [0, 0]);
+    assert.deepEqual(inDanger(one), 0);
     const two = stage(removed, 4, { go: 'remove' });
-    assert.deepEqual(
-      [inDanger(two, 'sloppy'), inDanger(two, 'strict')],
-      [64, 0],
-      'n4 and n5, one after the other',
-    );
-    assert.equal(inDanger(removed, 'sloppy'), 0, 'other changes take nothing away');
+    assert.equal(inDanger(two), 64, 'n4 and n5, one after the other');
+    assert.equal(inDanger(removed), 0, 'other changes take nothing away');
   });
 });
 

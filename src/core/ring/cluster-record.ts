@@ -117,8 +117,7 @@ export interface RebalancePlan {
   readonly endangered: readonly number[];
 }
 
-/** The quorum sizes, and whether non-owners may accept writes in place of owners that are down (sloppy quorum). */
-export type QuorumRules = Pick<NodeConfig, 'quorum' | 'quorumMode'>;
+export type QuorumRules = Pick<NodeConfig, 'quorum'>;
 
 /** Derives a record from a nodes file. Nodes with identical files derive identical records. */
 export function createInitialRecord(
@@ -287,13 +286,13 @@ export function findGainingMembers(
 }
 
 /**
- * Returns the partitions that may lose writes because too few of their owners remain to hand over the data. With `sloppy` quorums, any W
- * nodes may hold the only copies of a write, so losing W nodes endangers every partition.
+ * Returns the partitions that may lose writes because too few of their owners remain to hand over the data. Any request may choose a sloppy
+ * quorum, so any W nodes may hold the only copies of a write, and losing W nodes endangers every partition.
  */
 function findAtRiskPartitions(
   record: ClusterRecord,
   nextTable: ReplicaTable,
-  { quorum, quorumMode }: QuorumRules,
+  { quorum }: QuorumRules,
 ): readonly number[] {
   const membersToRemove = record.members.filter(({ wish: stagedChange }) => stagedChange?.go === 'remove');
   const removedIds = new Set(membersToRemove.map(({ id }) => id));
@@ -302,7 +301,7 @@ function findAtRiskPartitions(
   const lostCount = lostMembers.length;
   const absentIds = [...lostMembers, ...(record.removed ?? [])].map(({ id }) => id);
   const absentCount = countCopies(record, absentIds, quorum.n);
-  if (quorumMode === 'sloppy' && lostCount > 0 && absentCount >= quorum.w && hasFallbacks(record)) {
+  if (lostCount > 0 && absentCount >= quorum.w && hasFallbacks(record)) {
     return [...record.owners.keys()];
   }
   return record.owners.flatMap((replicaIds, partition) => {

@@ -50,7 +50,7 @@ async function evict(nodes: readonly SimNode[], agoMs = 0): Promise<void> {
 
 for (const nodes of sweep([3, 5, 9], 2)) {
   test(`a renewal beside a delete never revives the key, on ${nodes} nodes [slow]`, () =>
-    withSimCluster({ nodes, ...withCache }, async (harness) => {
+    withSimCluster({ quorumMode: 'sloppy', nodes, ...withCache }, async (harness) => {
       const keys = Array.from({ length: 40 }, (_, at) => bytes(`cache:${at}`));
       for (const key of keys) await harness.node(1).put({ key, value: bytes('old') });
       await harness.world.sleep(10 * second);
@@ -68,7 +68,7 @@ for (const nodes of sweep([3, 5, 9], 2)) {
 }
 
 test('a renewal loses to a delete that only hints hold [slow]', () =>
-  withSimCluster({ nodes: 5, ...withCache }, async (harness) => {
+  withSimCluster({ quorumMode: 'sloppy', nodes: 5, ...withCache }, async (harness) => {
     const key = new SplitReplicas(harness, 'cache:a');
     const [a] = key.replicas;
     await key.write(a, 'old');
@@ -84,7 +84,7 @@ test('a renewal loses to a delete that only hints hold [slow]', () =>
   }));
 
 test('a read does not show an evicted value from hints', () =>
-  withSimCluster({ nodes: 5, ...withCache }, async (harness) => {
+  withSimCluster({ quorumMode: 'sloppy', nodes: 5, ...withCache }, async (harness) => {
     const key = new SplitReplicas(harness, 'cache:a');
     await key.split(key.replicas);
     await key.write(key.other(0), 'hinted');
@@ -96,7 +96,7 @@ test('a read does not show an evicted value from hints', () =>
   }));
 
 test('a hinted value does not return after the delete that followed it was evicted [slow]', () =>
-  withSimCluster({ nodes: 5, ...withCache }, async (harness) => {
+  withSimCluster({ quorumMode: 'sloppy', nodes: 5, ...withCache }, async (harness) => {
     const key = new SplitReplicas(harness, 'cache:a');
     const [a] = key.replicas;
     await key.split(key.replicas);
@@ -113,29 +113,32 @@ for (const [path, needsLatestTimestamp] of [
   ['a prepare', true],
 ] as const) {
   test(`a replica that missed a delete and its eviction does not revive the value by ${path}`, () =>
-    withSimCluster({ ...withCache, antiEntropy: false, hintedHandoff: false }, async (harness) => {
-      const key = new SplitReplicas(harness, 'cache:a');
-      const [a, b, c] = key.replicas;
-      await key.update(a, set('old'));
-      await key.split([c]);
-      await key.update(a, () => ({ kind: 'delete' }));
-      await evict([a, b]);
-      await harness.world.sleep(3 * second);
-      // Otherwise its trimmer would learn the cutoff within a second.
-      await c.cacheTrimmer?.stop();
-      await key.split([b]);
-      const outcome = await apiOf(c).update({
-        key: key.key,
-        needsLatestTimestamp,
-        decide: (held) => ({ mutation: set('new')(), result: held !== undefined }),
-      });
-      assert.deepEqual(outcome.kind === 'done' && outcome.result, false);
-    }));
+    withSimCluster(
+      { quorumMode: 'sloppy', ...withCache, antiEntropy: false, hintedHandoff: false },
+      async (harness) => {
+        const key = new SplitReplicas(harness, 'cache:a');
+        const [a, b, c] = key.replicas;
+        await key.update(a, set('old'));
+        await key.split([c]);
+        await key.update(a, () => ({ kind: 'delete' }));
+        await evict([a, b]);
+        await harness.world.sleep(3 * second);
+        // Otherwise its trimmer would learn the cutoff within a second.
+        await c.cacheTrimmer?.stop();
+        await key.split([b]);
+        const outcome = await apiOf(c).update({
+          key: key.key,
+          needsLatestTimestamp,
+          decide: (held) => ({ mutation: set('new')(), result: held !== undefined }),
+        });
+        assert.deepEqual(outcome.kind === 'done' && outcome.result, false);
+      },
+    ));
 }
 
 for (const first of ['read', 'update', 'recovery'] as const) {
   test(`an intent that a replica has kept does not revive a value that was deleted and evicted: ${first}`, () =>
-    withSimCluster({ ...withCache, hintedHandoff: false }, async (harness) => {
+    withSimCluster({ quorumMode: 'sloppy', ...withCache, hintedHandoff: false }, async (harness) => {
       const key = new SplitReplicas(harness, 'cache:a');
       const [a, b, c] = key.replicas;
       await key.update(a, set('old'));
@@ -159,7 +162,7 @@ for (const first of ['read', 'update', 'recovery'] as const) {
 
 for (const isKnown of [true, false]) {
   test(`a transaction that reads an evicted key lets no older hinted value in, ${isKnown ? 'with' : 'without'} the cutoff at its node [slow]`, () =>
-    withSimCluster({ nodes: 5, ...withCache, antiEntropy: false }, async (harness) => {
+    withSimCluster({ quorumMode: 'sloppy', nodes: 5, ...withCache, antiEntropy: false }, async (harness) => {
       const key = new SplitReplicas(harness, 'cache:a');
       const [a, b, c] = key.replicas;
       const owners = (name: Uint8Array): string => apiOf(a).placementOf(name).owners.join();
@@ -184,24 +187,27 @@ for (const isKnown of [true, false]) {
 }
 
 test('the hint of a delete stays while only one replica has evicted the renewal that hides it', () =>
-  withSimCluster({ ...withCache, antiEntropy: false, hintedHandoff: false }, async (harness) => {
-    const key = new SplitReplicas(harness, 'cache:a');
-    const [a, b, c] = key.replicas;
-    await key.write(a, 'old');
-    for (const node of harness.nodes) await node.cacheTrimmer?.stop();
-    await key.split([c]);
-    await key.write(c, undefined, { w: 1 });
-    await key.rewrite(a);
-    await evict([a]);
-    await cachesOf.get(a.store)?.measure([], new Set());
-    await key.split([b]);
-    await key.split([a]);
-    assert.equal(readText(await apiOf(c).get({ key: key.key, quorumMode: 'strict' })), 'missing');
-  }));
+  withSimCluster(
+    { quorumMode: 'sloppy', ...withCache, antiEntropy: false, hintedHandoff: false },
+    async (harness) => {
+      const key = new SplitReplicas(harness, 'cache:a');
+      const [a, b, c] = key.replicas;
+      await key.write(a, 'old');
+      for (const node of harness.nodes) await node.cacheTrimmer?.stop();
+      await key.split([c]);
+      await key.write(c, undefined, { w: 1 });
+      await key.rewrite(a);
+      await evict([a]);
+      await cachesOf.get(a.store)?.measure([], new Set());
+      await key.split([b]);
+      await key.split([a]);
+      assert.equal(readText(await apiOf(c).get({ key: key.key, quorumMode: 'strict' })), 'missing');
+    },
+  ));
 
 for (const groups of [[], ['restored:']]) {
   test(`an import does not undo a delete that came after its read, with ${groups.length} groups [slow]`, () =>
-    withSimCluster({ nodes: 5, groups }, async (harness) => {
+    withSimCluster({ quorumMode: 'sloppy', nodes: 5, groups }, async (harness) => {
       const key = new SplitReplicas(harness, 'restored:a');
       const node = harness.node(1);
       await key.write(key.replicas[0], 'old');
@@ -219,7 +225,7 @@ for (const groups of [[], ['restored:']]) {
 }
 
 test('an import replaces an older value that was only rewritten since', () =>
-  withSimCluster({ nodes: 5 }, async (harness) => {
+  withSimCluster({ quorumMode: 'sloppy', nodes: 5 }, async (harness) => {
     const key = new SplitReplicas(harness);
     await key.write(key.replicas[0], 'old');
     const read = await harness.node(1).get({ key: key.key });

@@ -80,10 +80,9 @@ export class PromiseSweep {
     for (const batch of this.#splitBySize(duePromises))
       if (!signal.aborted) await this.#settle(batch, signal);
     if (homes?.mustClearPromises !== true) return requestTimeoutMs;
-    // With a sloppy quorum, a write may exist only on one replica and in a hint. So before keys are handed over to another region, all
-    // hints must have been delivered.
-    const hasNoPendingHints =
-      !homes.isHandingOff || config.quorumMode === 'strict' || this.#store.hints().length === 0;
+    // Any request may choose a sloppy quorum, so a write may exist only on one replica and in a hint. So before keys are handed over to
+    // another region, all hints must have been delivered.
+    const hasNoPendingHints = !homes.isHandingOff || this.#store.hints().length === 0;
     if (
       isFullScan &&
       hasNoPendingHints &&

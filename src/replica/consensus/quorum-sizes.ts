@@ -36,7 +36,11 @@ function majorityOf(replicaCount: number): number {
  * Returns the read options for keys that are written through Paxos. The read needs a majority of the replicas, so that it sees the latest
  * chosen version. The quorum is strict, not sloppy, because a hint may hold an older version.
  */
-export function majorityRead({ quorum: { n, r }, members }: Pick<NodeConfig, 'quorum' | 'members'>): {
+export function majorityRead({
+  quorum: { n, r },
+  members,
+  quorumMode,
+}: Pick<NodeConfig, 'quorum' | 'members' | 'quorumMode'>): {
   readonly replicaCount: number;
   readonly options: Pick<RequestOptions, 'r' | 'quorumMode' | 'isRawRecord'>;
 } {
@@ -46,7 +50,7 @@ export function majorityRead({ quorum: { n, r }, members }: Pick<NodeConfig, 'qu
     options: {
       isRawRecord: true,
       ...(replicaCount === r ? {} : { r: replicaCount }),
-      ...(members.length > n ? { quorumMode: 'strict' as const } : {}),
+      ...(quorumMode === 'sloppy' && members.length > n ? { quorumMode: 'strict' as const } : {}),
     },
   };
 }

@@ -26,7 +26,9 @@ import { toPutMutation, type Mutation } from '../requests/api/update-request.ts'
 type Story = (key: SplitReplicas, harness: SimHarness) => Promise<void>;
 
 function withCluster(story: Story, options: SimHarnessOptions = {}): Promise<void> {
-  return withSimCluster({ nodes: 5, ...options }, (harness) => story(new SplitReplicas(harness), harness));
+  return withSimCluster({ quorumMode: 'sloppy', nodes: 5, ...options }, (harness) =>
+    story(new SplitReplicas(harness), harness),
+  );
 }
 
 /** The first of these keys whose replicas have a quorum without the hint holders. */

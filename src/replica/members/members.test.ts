@@ -60,7 +60,7 @@ test('a node joins, gets its share with all records, and leaves again [slow]', (
   }));
 
 test('a member that may leave at any moment acknowledges no write by a hint', () =>
-  withJoinedNode({}, async (harness) => {
+  withJoinedNode({ quorumMode: 'sloppy' }, async (harness) => {
     const leaving = harness.node(4);
     harness.machine(3).crash({ kind: 'killed', unsynced: 'lose' });
     await harness.world.sleep(3 * second);
@@ -314,7 +314,7 @@ function copiesIn(harness: SimHarness, numbers: readonly number[]): number {
 const fastFloors = { floorMs: 1_000, floorLagMs: 5_000 };
 
 test('writes that removed members acknowledged while they were cut off are handed over when they return [slow]', () =>
-  withSimCluster({ nodes: 5, timing: fastFloors }, async (harness) => {
+  withSimCluster({ quorumMode: 'sloppy', nodes: 5, timing: fastFloors }, async (harness) => {
     await removeCutOff(harness);
     await harness.world.sleep(60 * second);
     assert.equal((await harness.node(1).get({ key: keyOf(0) })).kind, 'missing');
@@ -366,7 +366,7 @@ test('a removed member with an old disk exits, and creates no versions of the re
   }));
 
 test('a delete on the remaining members wins over what a removed member brings, however late [slow]', () =>
-  withPopulatedCluster({ nodes: 5, timing: fastFloors }, async (harness) => {
+  withPopulatedCluster({ quorumMode: 'sloppy', nodes: 5, timing: fastFloors }, async (harness) => {
     await removeCutOff(harness);
     for (let index = 0; index < keys; index++) {
       assert.equal((await harness.node(2).delete({ key: keyOf(index) })).kind, 'stored');
@@ -379,22 +379,25 @@ test('a delete on the remaining members wins over what a removed member brings, 
   }));
 
 test('a removed member is awaited for a while, or until it is removed again, and deletes are kept until then [slow]', () =>
-  withSimCluster({ nodes: 5, timing: { ...fastFloors, awaitRemovedMs: 40_000 } }, async (harness) => {
-    await removeCutOff(harness);
-    const { members } = harness.node(1);
-    const awaited = (): readonly string[] => (members.record.removed ?? []).map((member) => member.id);
-    const floorMs = (): number | undefined => harness.machine(1).store?.status().floorMinMs;
-    await members.wish(new Map([[id(4), { go: 'remove' }]]));
-    assert.deepEqual(awaited(), ['n5']);
-    const before = floorMs();
-    await harness.world.sleep(20 * second);
-    assert.equal(floorMs(), before);
-    await until(harness, () => awaited().length === 0);
-    await until(harness, () => floorMs() !== before);
-    harness.cluster.network.heal();
-    await until(harness, () => [4, 5].every((number) => !harness.machine(number).isRunning));
-    assert.equal((await harness.node(1).get({ key: keyOf(0) })).kind, 'missing', 'it came too late');
-  }));
+  withSimCluster(
+    { quorumMode: 'sloppy', nodes: 5, timing: { ...fastFloors, awaitRemovedMs: 40_000 } },
+    async (harness) => {
+      await removeCutOff(harness);
+      const { members } = harness.node(1);
+      const awaited = (): readonly string[] => (members.record.removed ?? []).map((member) => member.id);
+      const floorMs = (): number | undefined => harness.machine(1).store?.status().floorMinMs;
+      await members.wish(new Map([[id(4), { go: 'remove' }]]));
+      assert.deepEqual(awaited(), ['n5']);
+      const before = floorMs();
+      await harness.world.sleep(20 * second);
+      assert.equal(floorMs(), before);
+      await until(harness, () => awaited().length === 0);
+      await until(harness, () => floorMs() !== before);
+      harness.cluster.network.heal();
+      await until(harness, () => [4, 5].every((number) => !harness.machine(number).isRunning));
+      assert.equal((await harness.node(1).get({ key: keyOf(0) })).kind, 'missing', 'it came too late');
+    },
+  ));
 
 test('new owners keep the old records that one former owner cannot read for a while [slow]', () =>
   withJoinedNode({ timing: { floorMs: 1_000, floorLagMs: 3_000 } }, async (harness) => {

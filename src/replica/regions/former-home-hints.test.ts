@@ -13,7 +13,7 @@ import type { SimNode } from '../../sim/sim-node.ts';
 
 for (const moment of ['before', 'after']) {
   test(`a write hinted ${moment} the failover wins over a rewrite in the new home, and loses to a change [slow]`, () =>
-    withTwoRegions({ nodes: 5 }, async (regions) => {
+    withTwoRegions({ quorumMode: 'sloppy', nodes: 5 }, async (regions) => {
       const { eu, us, world, until } = regions;
       await regions.join();
       const redis = new SimulatedRedis(world);
@@ -79,7 +79,7 @@ for (const [change, home, isTargetReplica] of [
   ['moves to another region, and its target is no longer a replica', 'us', false],
 ] as const) {
   test(`a hinted write wins over a rewrite, although its key ${change} [slow]`, () =>
-    withTwoRegions({ nodes: 5 }, async (regions) => {
+    withTwoRegions({ quorumMode: 'sloppy', nodes: 5 }, async (regions) => {
       const { eu, us, world, until } = regions;
       await regions.join();
       const key = bytes('session:1');

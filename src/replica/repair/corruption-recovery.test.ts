@@ -42,7 +42,7 @@ interface Story extends SimHarness {
 
 function withCluster(story: (harness: Story) => Promise<void>): Promise<void> {
   const options = { seed: 3, partitions, valueBytesMax: 4_096, hintedHandoff: false, scrubMs: 0 };
-  return withSimCluster(options, async (harness) => {
+  return withSimCluster({ quorumMode: 'sloppy', ...options }, async (harness) => {
     const [n1, n2, n3] = [harness.machine(1), harness.machine(2), harness.machine(3)];
     await story({ ...harness, n1, n2, n3 });
   });

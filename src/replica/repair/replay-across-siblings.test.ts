@@ -14,7 +14,7 @@ async function readAfterEnabling(
   conflict: (key: SplitReplicas) => Promise<void>,
 ): Promise<string | undefined> {
   let result: string | undefined;
-  await withSimCluster({ nodes: 5 }, async (harness) => {
+  await withSimCluster({ quorumMode: 'sloppy', nodes: 5 }, async (harness) => {
     const key = new SplitReplicas(harness);
     await key.write(key.replicas[0], 'old');
     await key.split(key.others);
@@ -62,7 +62,7 @@ const conflicts: Record<string, { run: (key: SplitReplicas) => Promise<void>; ex
 
 for (const [conflict, { run, expected }] of Object.entries(conflicts)) {
   test(`once siblings are disabled, a hinted sibling meets ${conflict} as a plain write does`, () =>
-    withSimCluster({ nodes: 5 }, async (harness) => {
+    withSimCluster({ quorumMode: 'sloppy', nodes: 5 }, async (harness) => {
       const key = new SplitReplicas(harness);
       const { members } = apiOf(key.replicas[0]);
       await key.write(key.replicas[0], 'old');

@@ -23,7 +23,9 @@ function withCluster(
   options: SimHarnessOptions,
   story: (key: SplitReplicas, harness: SimHarness) => Promise<void>,
 ): Promise<void> {
-  return withSimCluster({ nodes: 5, ...options }, (harness) => story(new SplitReplicas(harness), harness));
+  return withSimCluster({ quorumMode: 'sloppy', nodes: 5, ...options }, (harness) =>
+    story(new SplitReplicas(harness), harness),
+  );
 }
 
 function plainWrite({ key }: SplitReplicas, wallMs: number): StoredRecord {

@@ -53,7 +53,5 @@ function listNewRecords(frame: Uint8Array, partitioner: Partitioner): readonly S
   if (message.type !== 'request') return [];
   const { request } = message;
   if (request.kind === 'claim') return request.run.records;
-  if (request.kind !== 'put' || request.ageMsMax === undefined) return [];
-  // A causal context may lift a plain write above the bound. The frame does not show contexts, but such a write never has the counter 0.
-  return request.run.records.filter(({ isConsensus, counter }) => isConsensus || counter === 0);
+  return request.kind === 'put' && request.ageMsMax !== undefined ? request.run.records : [];
 }

@@ -10,7 +10,7 @@ const weak = { isWeak: true };
 const skewMs = 100;
 
 /** Judges operations of 10 ms each, whose ids count from 1. */
-function check(steps: readonly Step[], key = 'key'): string {
+function check(steps: readonly Step[], key = 'key', { isLinearizable = false } = {}): string {
   const operations = steps.map(([kind, atMs, fields], index): MixedOperation => {
     const times = { startMicros: atMs * 1_000, endMicros: (atMs + 10) * 1_000 };
     return { id: index + 1, key, kind, ...times, outcome: 'acknowledged', ...fields };
@@ -18,6 +18,7 @@ function check(steps: readonly Step[], key = 'key'): string {
   const violations = checkOnlyLaterWritesWin({
     operations,
     skewMicros: skewMs * 1_000,
+    isLinearizable,
     isEvictable: (name) => name === 'cached',
   });
   return violations.map(({ message }) => message).join('\n');
@@ -166,4 +167,12 @@ describe('an absent key', () => {
       /loss of #2/,
     );
   });
+});
+
+test('clock skew excuses the loss of a later write only if the keys are not linearizable, or a write is weak', () => {
+  const judge = (first: Partial<MixedOperation>, isLinearizable: boolean): string =>
+    check([['set', 0, first], ['set', 50], atLast(1)], 'key', { isLinearizable });
+  assert.match(judge({}, true), /loss of #2/);
+  assert.equal(judge({}, false), '');
+  assert.equal(judge(weak, true), '');
 });

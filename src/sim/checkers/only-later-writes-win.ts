@@ -3,8 +3,8 @@
  *
  * - A write takes effect at most once.
  * - An acknowledged plain write or delete is overwritten only by a client write that may have a later timestamp. That excludes any write
- *   that finished before the overwritten write began, allowing for clock skew. Failed conditions, reads and recovery do not count as client
- *   writes. Nor does the rewrite that protects a cached value from eviction.
+ *   that finished before the overwritten write began; unless the keys are linearizable, clock skew is allowed for. Failed conditions, reads
+ *   and recovery do not count as client writes. Nor does the rewrite that protects a cached value from eviction.
  * - A weak write (acknowledged at `w=1`, or possibly only by hints) can take effect late. It can lose to an atomic update that never saw
  *   it. It can also overwrite a later atomic update, if the two are no further apart than the clock skew. Neither happens to a write that a
  *   quorum acknowledged. A weak delete wins over later updates that only set an expiry.
@@ -24,13 +24,15 @@ export interface MixedCheckInput {
   readonly operations: readonly MixedOperation[];
   /** The maximum clock skew between two nodes; `Infinity` if the run steps clocks. */
   readonly skewMicros: number;
+  /** Whether the quorums order all but the weak writes by real time, whatever the clocks. */
+  readonly isLinearizable: boolean;
   /** Whether a key belongs to a cache, and so may be evicted. */
   readonly isEvictable: (key: string) => boolean;
 }
 
 export function checkOnlyLaterWritesWin(input: MixedCheckInput): Violation[] {
   return [...groupByKey(input.operations)].flatMap(([key, operations]) => {
-    const history = new KeyHistory(operations, input.skewMicros, input.isEvictable(key));
+    const history = new KeyHistory(operations, input, input.isEvictable(key));
     const impossibleValues = history.findImpossibleValues();
     const messages =
       impossibleValues.length > 0 ? impossibleValues : [...history.findForks(), ...history.findLostWrites()];
@@ -50,6 +52,7 @@ class KeyHistory {
   readonly #writes: readonly MixedOperation[];
   readonly #observations: readonly Observation[];
   readonly #skewMicros: number;
+  readonly #isLinearizable: boolean;
   readonly #isEvictable: boolean;
   /**
    * For each observed write: `observedByMicros` is the earliest end time of an operation that observed it, and `head` is the first id of the list
@@ -59,12 +62,17 @@ class KeyHistory {
   /** For each list, keyed by its first id: the latest start time of an operation that observed the list. */
   readonly #lastObservedMicros = new Map<number, number>();
 
-  constructor(operations: readonly MixedOperation[], skewMicros: number, isEvictable: boolean) {
+  constructor(
+    operations: readonly MixedOperation[],
+    { skewMicros, isLinearizable }: MixedCheckInput,
+    isEvictable: boolean,
+  ) {
     const effectiveOperations = operations.filter(({ outcome }) => outcome !== 'refused');
     this.#operations = new Map(effectiveOperations.map((operation) => [operation.id, operation]));
     this.#writes = effectiveOperations.filter(({ kind }) => kind !== 'read' && kind !== 'check');
     this.#observations = effectiveOperations.flatMap(extractObservations);
     this.#skewMicros = skewMicros;
+    this.#isLinearizable = isLinearizable;
     this.#isEvictable = isEvictable;
     for (const { observer, list } of this.#observations) {
       const [head] = list;
@@ -210,9 +218,9 @@ class KeyHistory {
   /** Whether `winner` may have a later timestamp than `write`. */
   #mayBeLater(winner: MixedOperation, write: MixedOperation): boolean {
     const acknowledgedMicros = winner.outcome === 'acknowledged' ? winner.endMicros : Infinity;
-    return (
-      Math.min(acknowledgedMicros, this.#effectiveByMicros(winner)) + this.#skewMicros >= write.startMicros
-    );
+    const isOrdered = this.#isLinearizable && winner.isWeak !== true && write.isWeak !== true;
+    const skewMicros = isOrdered ? 0 : this.#skewMicros;
+    return Math.min(acknowledgedMicros, this.#effectiveByMicros(winner)) + skewMicros >= write.startMicros;
   }
 
   /** The time by which this write, or a later write, had definitely reached a quorum. */

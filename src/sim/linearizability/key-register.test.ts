@@ -7,8 +7,8 @@ import type { Operation } from '../clients/history.ts';
 import { formatHistoryJson } from './history-json.ts';
 import { KeyRegister } from './key-register.ts';
 
-function problems(history: readonly Operation[], timestampsFollowTime = true): string[] {
-  return checkKeysAreRegisters({ history, timestampsFollowTime }).map(({ message }) => message);
+function problems(history: readonly Operation[]): string[] {
+  return checkKeysAreRegisters({ history }).map(({ message }) => message);
 }
 
 describe('the register of a key', () => {
@@ -45,13 +45,10 @@ describe('the register of a key', () => {
       problems([...history, read(3, [50, 60], found(4, 2)), read(4, [70, 80], found(5, 1))]),
       [],
     );
-    assert.match(
-      problems([read(3, [0, 5], found(5, 1)), ...history], false)[0] ?? '',
-      /before that write started/,
-    );
+    assert.match(problems([read(3, [0, 5], found(5, 1)), ...history]).join(), /before that write started/);
   });
 
-  test('an overtaken write violates only the stronger guarantee', () => {
+  test('an overtaken write is a violation', () => {
     const history = [
       write(1, [0, 10], stored(9)),
       write(2, [20, 30], stored(5)),
@@ -63,7 +60,6 @@ describe('the register of a key', () => {
       /#1 \(put\) returned 9-0.*the later write #2 was given the earlier timestamp 5-0/,
     );
     assert.match(zones ?? '', /neither value can be ordered before the other/);
-    assert.deepEqual(problems(history, false), []);
   });
 
   test('a version is known from the first read that shows it, too', () => {
@@ -76,17 +72,16 @@ describe('the register of a key', () => {
       problems(history)[0] ?? '',
       /#2 \(get\) returned 9-0.*the later write #3 was given the earlier timestamp 5-0/,
     );
-    assert.deepEqual(problems(history, false), []);
   });
 
-  test('a stale read also violates the weaker guarantee', () => {
+  test('a stale read is a violation', () => {
     const history = [
       write(1, [0, 10], stored(5)),
       write(2, [20, 60], stored(7)),
       read(3, [30, 35], found(7, 2)),
       read(4, [40, 45], found(5, 1)),
     ];
-    assert.equal(problems(history, false).length, 1);
+    assert.equal(problems(history).length, 1);
   });
 });
 

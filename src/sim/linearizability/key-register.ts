@@ -6,7 +6,7 @@
  * tombstone is attributed to the earliest unanswered delete on the node that created the tombstone.
  *
  * A write is *overtaken* if a version with a higher timestamp had been acknowledged or read before the write started. The write loses under
- * last-write-wins even though it happened later. Overtaken writes are the only way in which a key is weaker than a linearizable register.
+ * last-write-wins even though it happened later.
  */
 
 import { compareDots, formatDot, actorNodeId, type Dot } from '../../core/record/dot.ts';
@@ -63,18 +63,6 @@ export class KeyRegister {
   /** The writes and successful reads, with their actual start and end times. */
   operations(): RegisterOperation[] {
     return [...this.#writes.map(toRegisterWrite), ...this.#reads];
-  }
-
-  /** Like `operations`, but overtaken writes have no lower bound on their start time, so they can be ordered before earlier operations. */
-  relaxedOperations(): RegisterOperation[] {
-    const overtakenDots = new Set(this.overtakenWrites().map((write) => write.dot));
-    const writes = this.#writes.map((write) => {
-      const operation = toRegisterWrite(write);
-      return overtakenDots.has(write.dot)
-        ? { ...operation, startMicros: Number.NEGATIVE_INFINITY }
-        : operation;
-    });
-    return [...writes, ...this.#reads];
   }
 
   overtakenWrites(): OvertakenWrite[] {

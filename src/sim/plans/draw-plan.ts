@@ -31,7 +31,7 @@ export function drawPlan(random: SimRandom): SwarmPlan {
     partitions: random.pick([1, 4, 16]),
     ...(random.fork('partitioner').below(3) === 0 ? { partitioner: 'redis-slots' } : {}),
     quorum,
-    quorumMode: random.below(4) === 0 ? 'strict' : 'sloppy',
+    quorumMode: random.below(2) === 0 ? 'strict' : 'sloppy',
     durability,
     timing: {
       ...defaultTiming,

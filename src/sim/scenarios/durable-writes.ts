@@ -51,6 +51,7 @@ import type { SimNode } from '../sim-node.ts';
 import type { World } from '../kernel/simulation.ts';
 import {
   selectUnreliableNodes,
+  hasLinearizableKeys,
   isSloppy,
   canLoseDurableData,
   canPowerLossDropWrites,
@@ -291,11 +292,7 @@ class DurableWritesScenario {
       ...checkNoInventedValues({ history }),
       ...checkValuesExpireOnTime({ history }),
       ...(isRegister ? checkMonotonicReads({ history, readQuorumsIntersect }) : []),
-      // Timestamps follow real time exactly only in a single-node cluster. With several nodes, a write is guaranteed to supersede only the
-      // versions that its client has seen.
-      ...(isRegister && readQuorumsIntersect
-        ? checkKeysAreRegisters({ history, timestampsFollowTime: this.#plan.nodes === 1 })
-        : []),
+      ...(isDurable && hasLinearizableKeys(this.#plan) ? checkKeysAreRegisters({ history }) : []),
       ...(this.#hasCorrectClockMajority()
         ? checkTimestampsFollowTime({ history, toleranceMicros: timestampToleranceMicros })
         : []),

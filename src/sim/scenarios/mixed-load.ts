@@ -29,7 +29,7 @@ import { StoreErrorInjector } from '../clients/store-error-injector.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { latestLevel } from '../../core/ring/cluster-level.ts';
 import { clockLagMsMax } from '../fault-injector.ts';
-import { isSloppy, canLoseDurableData, type SwarmPlan } from '../plans/swarm-plan.ts';
+import { hasLinearizableKeys, isSloppy, canLoseDurableData, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimNode } from '../sim-node.ts';
 import { awaitQuiescence } from './quiescence.ts';
 import { toViolations, type ScenarioContext } from './fault-phase.ts';
@@ -137,6 +137,7 @@ export class MixedLoad {
       ...checkOnlyLaterWritesWin({
         operations: this.client.operations,
         skewMicros: computeSkewMicros(this.#context.plan, this.#endMicros),
+        isLinearizable: hasLinearizableKeys(this.#context.plan),
         isEvictable: (key) => key.startsWith(cachePrefix),
       }),
       ...toViolations('changes-come-to-rest', [

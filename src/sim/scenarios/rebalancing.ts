@@ -39,7 +39,7 @@ import { checkPlacement } from '../cluster-inspection.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
 import { createPlannedCluster, createPlannedMember } from '../plans/planned-cluster.ts';
-import { withoutWorkers, type SwarmPlan } from '../plans/swarm-plan.ts';
+import { hasLinearizableKeys, withoutWorkers, type SwarmPlan } from '../plans/swarm-plan.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimNode } from '../sim-node.ts';
 import { ListClient } from './atomic-updates.ts';
@@ -50,6 +50,7 @@ import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 import { toViolations, startTimeoutMicros, settleMicros } from './fault-phase.ts';
 import { checkAcknowledgedWritesSurvive } from '../checkers/acknowledged-writes-survive.ts';
 import { checkLiveness } from '../checkers/liveness.ts';
+import { checkNoOvertakenWrites } from '../checkers/keys-are-registers.ts';
 import { checkMonotonicReads } from '../checkers/monotonic-reads.ts';
 
 const coveragePoints = [
@@ -202,6 +203,7 @@ async function runScenario({ world, plan, openStore, history }: ScenarioRun): Pr
       ...(isSloppy
         ? []
         : checkMonotonicReads({ history: attributePurgedDeletes(history.operations), readQuorumsIntersect })),
+      ...(hasLinearizableKeys(plan) ? checkNoOvertakenWrites({ history: history.operations }) : []),
       ...checkAcknowledgedWritesSurvive({
         history: faultPhaseHistory,
         finalReads: attributePurgedDeletes(finalReads, history.operations),

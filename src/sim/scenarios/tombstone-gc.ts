@@ -8,6 +8,7 @@
  */
 
 import { clientLimits } from '../../frontends/client-limits.ts';
+import { checkNoOvertakenWrites } from '../checkers/keys-are-registers.ts';
 import { checkMonotonicReads } from '../checkers/monotonic-reads.ts';
 import { type NodeTombstones, checkTombstonesPurged } from '../checkers/tombstones-are-purged.ts';
 import { attributePurgedDeletes } from '../clients/purged-deletes.ts';
@@ -20,7 +21,13 @@ import type { DiskSnapshot } from '../disk/sim-disk.ts';
 import type { SimNode } from '../sim-node.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';
-import { unreliableNodesMax, isSloppy, withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
+import {
+  hasLinearizableKeys,
+  unreliableNodesMax,
+  isSloppy,
+  withMajorityReads,
+  type SwarmPlan,
+} from '../plans/swarm-plan.ts';
 import { keyNames, runWorkload } from '../clients/workload.ts';
 import { hasFloorPassed, latestWallMs, awaitQuiescence } from './quiescence.ts';
 import { mixedCacheConfig, MixedLoad } from './mixed-load.ts';
@@ -126,6 +133,9 @@ async function runScenario({ world, plan, openStore, history }: ScenarioRun): Pr
       ...(isolation.hasRolledBackDisk
         ? []
         : checkMonotonicReads({ history: checkedHistory, readQuorumsIntersect })),
+      ...(hasLinearizableKeys(plan) && !isolation.hasRolledBackDisk
+        ? checkNoOvertakenWrites({ history: history.operations })
+        : []),
       ...checkReplicasConverge({ copies: [], hashes }),
       ...checkTombstonesPurged({ nodes: nodeTombstones }),
       ...checkLiveness({ startErrors: errors, finalOperations: finalReads, timeoutMicros: 10_000_000 }),

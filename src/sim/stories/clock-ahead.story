@@ -3,7 +3,7 @@
 # The last write wins, so a node with timestamps in the future would make the other nodes' writes lose for an hour.
 # Instead, the node takes its timestamps from the time that most members report, and warns its operator.
 
-cluster 3 n=3 r=2 w=2
+cluster 3 n=3 r=2 w=2 strict
 put n1 cart/1 apples
     stored
 clock n3 +1h

@@ -3,7 +3,7 @@
 # n3's disk is copied while n3 runs, and n3 keeps writing. When the copy is restored, n3 increments its incarnation number
 # as in any restart. But n1 knows how long n3's log was, and the restored log is shorter.
 
-cluster 3 n=3 r=2 w=2
+cluster 3 n=3 r=2 w=2 strict
 put n1 cart/1 apples w=3
     stored
 snapshot-disk n3

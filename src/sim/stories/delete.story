@@ -3,7 +3,7 @@
 # A delete is a write: it stores a tombstone with a later timestamp than the value. When replicas merge their versions,
 # the tombstone wins over the old value.
 
-cluster 3 n=3 r=2 w=2
+cluster 3 n=3 r=2 w=2 strict
 put n1 cart/1 apples
     stored
 sleep 1s

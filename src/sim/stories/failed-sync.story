@@ -3,7 +3,7 @@
 # After a failed fsync, the page cache shows data that is not on the disk (Rebello et al. 2020). The node refuses the
 # write and exits. After its restart it trusts only data that is on the disk.
 
-cluster 3 n=3 r=2 w=2
+cluster 3 n=3 r=2 w=2 strict
 put n1 cart/1 apples w=3
     stored
 disk n3 syncs-fail

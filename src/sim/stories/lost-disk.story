@@ -3,7 +3,7 @@
 # An empty disk looks like a first start. But the peers remember the node, and know that it has acknowledged writes that
 # this disk does not hold.
 
-cluster 3 n=3 r=2 w=2
+cluster 3 n=3 r=2 w=2 strict
 put n1 cart/1 apples w=3
     stored
 kill n2 n3

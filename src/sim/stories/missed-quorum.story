@@ -1,9 +1,10 @@
 # a write that misses its quorum has an unknown outcome, and may still take effect
 #
 # Only one of three nodes is up. It stores the write, reports too few acknowledgements, and cannot undo it: a write on one
-# disk may still reach the other replicas. A client that needs to know the outcome must read the key, or write again.
+# disk may still reach the other replicas. A client that needs to know the outcome must read the key, or write again. A strict quorum
+# would refuse this write, and leaves an unknown outcome only if replicas fail between its two round trips.
 
-cluster 3 n=3 r=2 w=2
+cluster 3 n=3 r=2 w=2 sloppy
 kill n2 n3
 sleep 1s
 put n1 cart/1 apples

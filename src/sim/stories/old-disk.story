@@ -3,7 +3,7 @@
 # The copy of n3's disk was made before the pears were written. The peers remember the latest incarnation of n3, and
 # refuse an outdated incarnation. n3 then continues under a new identity, and knows that it has lost data.
 
-cluster 3 n=3 r=2 w=2
+cluster 3 n=3 r=2 w=2 strict
 put n1 cart/1 apples w=3
     stored
 kill n3

@@ -3,7 +3,7 @@
 # Two of three owners are enough for a write, so the client notices nothing. One of these two owners stores a hint on its
 # disk: the write that the third owner has missed (hinted handoff, §4.6 of the Dynamo paper).
 
-cluster 3 n=3 r=2 w=2
+cluster 3 n=3 r=2 w=2 strict
 kill n3
 sleep 1s
 put n1 cart/1 apples

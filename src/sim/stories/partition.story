@@ -3,7 +3,7 @@
 # These writes use W = 1, so even an isolated node may acknowledge them. That is a choice per request, and it means that
 # the two sides may differ for as long as the partition lasts.
 
-cluster 3 n=3 r=2 w=2
+cluster 3 n=3 r=2 w=2 strict
 put n1 cart/1 apples
     stored
 partition n1 | n2 n3
@@ -23,11 +23,11 @@ get n1 cart/1 r=1
 get n3 cart/1 r=1
     plums
 
-# With W = 2 the isolated node cannot acknowledge the write. It does not report a failure either, because the write is on
-# one disk and may win later. The other side has its quorum.
+# With W = 2 the isolated node cannot learn the key's timestamp from a quorum, so it refuses the write. The other side has its
+# quorum.
 
 put n1 cart/2 lonely
-    unknown, QUORUM_NOT_MET: 1 of 2 acknowledged
+    refused, QUORUM_NOT_MET: too few replicas reported the key's latest version (no answer from n2, n3); nothing was changed. Try again when more nodes are up.
 put n3 cart/2 together
     stored
 get n1 cart/2

@@ -3,7 +3,7 @@
 # A write is acknowledged only after an fsync on W disks. All other data, in page caches and in directories, may vanish or
 # be torn at any byte.
 
-cluster 3 n=3 r=2 w=2
+cluster 3 n=3 r=2 w=2 strict
 put n1 cart/1 apples
     stored
 put n2 cart/2 pears

@@ -2,7 +2,7 @@
 #
 # The second region is a separate cluster, 40 ms away. It replicates all keys, and serves reads from its own disks.
 
-cluster 3 n=3 r=2 w=2
+cluster 3 n=3 r=2 w=2 strict
 put n1 cart/1 apples
     stored
 region us

@@ -3,7 +3,7 @@
 # The cluster has five nodes. When an owner is down, the next node in the key's preference list takes its place. It stores
 # the write as a durable hint, which counts toward W (always writable, §4.6 of the Dynamo paper).
 
-cluster 5 n=3 r=2 w=2
+cluster 5 n=3 r=2 w=2 sloppy
 owners cart/1
     n3 n4 n5, then n2 n1
 kill n3 n4

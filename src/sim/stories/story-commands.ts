@@ -55,7 +55,7 @@ async function executeArgs(cluster: StoryCluster, argv: Lines): Promise<Lines> {
 }
 
 const commands: Readonly<Record<string, StoryCommand>> = {
-  /** `cluster 5 n=3 r=2 w=2 [strict]` */
+  /** `cluster 5 n=3 r=2 w=2 strict|sloppy`. Playground runs that were saved without the last word had sloppy quorums. */
   cluster: async (cluster, [nodes, ...rest]) => {
     const { n, r, w } = parseNumberOptions(rest);
     const count = requireInteger('the number of nodes', Number(nodes), nodesMax);

@@ -25,7 +25,7 @@ const indent = '    ';
 
 /** A usage example for each command. Arguments in brackets are optional, and `…` allows any number of further arguments. */
 const usages = [
-  'cluster 3 [n=3] [r=2] [w=2] [strict]',
+  'cluster 3 [n=3] [r=2] [w=2] [strict] [sloppy]',
   'region us',
   'home session/ any',
   'owners cart/1',

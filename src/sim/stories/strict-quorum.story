@@ -1,7 +1,8 @@
 # under a strict quorum, a hint does not count in place of an owner
 #
 # The same five nodes, with the same two owners down. A strict quorum counts only owners, because a read from the owners
-# would miss a write that only fallbacks have. Hints are still stored, so the write may take effect later.
+# would miss a write that only fallbacks have. The write first asks two owners for the key's timestamp, so it is refused,
+# and changes nothing.
 
 cluster 5 n=3 r=2 w=2 strict
 owners cart/1
@@ -13,21 +14,20 @@ kill n3 n4
 sleep 1s
 
 put n1 cart/1 pears
-    unknown, QUORUM_NOT_MET: 1 of 2 acknowledged
+    refused, QUORUM_NOT_MET: too few replicas reported the key's latest version (no answer from n3, n4); nothing was changed. Try again when more nodes are up.
 get n1 cart/1
     unavailable, QUORUM_NOT_MET: 1 of 2 answered
 sleep 1s
 hints
-    n1 has 1 hint for n4
-    n2 has 1 hint for n3
+    none
 
 start n3 n4
 sleep 10s
 get n1 cart/1
-    pears
+    apples
 held cart/1
     n1: -
     n2: -
-    n3: pears
-    n4: pears
-    n5: pears
+    n3: apples
+    n4: apples
+    n5: apples

@@ -2,7 +2,7 @@
 #
 # Both buyers read the stock, and both see one apple. Their next request decides whether the shop sells it twice.
 
-cluster 3 n=3 r=2 w=2
+cluster 3 n=3 r=2 w=2 strict
 put n1 stock/apples 1
     stored
 both get n1 stock/apples | get n3 stock/apples
@@ -21,8 +21,8 @@ both put n1 stock/apples 0 | put n3 stock/apples 0
 put n2 stock/apples 1
     stored
 both cas n1 stock/apples 1 0 | cas n3 stock/apples 1 0
-    n1: stored
-    n3: refused: the key holds 0
+    n1: refused: the key holds 0
+    n3: stored
 
 # An atomic decrement is simpler: subtract one, unless the stock would fall below zero.
 

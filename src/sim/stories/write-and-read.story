@@ -3,7 +3,7 @@
 # There are three nodes, and every key has three owners (replicas). Two of them must acknowledge a write before the client
 # gets "stored", and a read asks two. Any two such quorums have at least one node in common.
 
-cluster 3 n=3 r=2 w=2
+cluster 3 n=3 r=2 w=2 strict
 put n1 cart/1 apples
     stored
 get n3 cart/1

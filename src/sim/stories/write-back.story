@@ -2,9 +2,9 @@
 #
 # A coordinator that is not an owner crashes when only one of three owners has received its write. The write was never
 # acknowledged, so a read may return the old or the new value. But once a read has returned the new value, no later read
-# may return the old value.
+# may return the old value. The quorum is sloppy, so that the write starts although its coordinator reaches only one owner.
 
-cluster 5 n=3 r=2 w=2
+cluster 5 n=3 r=2 w=2 sloppy
 owners cart/1
     n3 n4 n5, then n2 n1
 put n1 cart/1 apples

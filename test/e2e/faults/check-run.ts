@@ -67,10 +67,8 @@ export async function checkRun(cluster: FaultCluster, load: RecordedLoad): Promi
     // Under a sloppy quorum a read may miss a write whose hints are in flight.
     ...(cluster.isSloppy
       ? []
-      : [
-          ...checkMonotonicReads({ history: history.operations, readQuorumsIntersect: true }),
-          ...checkKeysAreRegisters({ history: history.operations, timestampsFollowTime: false }),
-        ]),
+      : checkMonotonicReads({ history: history.operations, readQuorumsIntersect: true })),
+    ...(cluster.hasLinearizableKeys ? checkKeysAreRegisters({ history: history.operations }) : []),
     ...checkCausalOrder({ history: history.operations }),
     ...checkClocksMonotonic({ history: history.operations }),
     ...checkHintsDrained({ hints }),

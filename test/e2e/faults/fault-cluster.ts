@@ -36,6 +36,8 @@ const endWithinMs = 15_000;
 
 /** Clocks that are at most this far off count as healthy. */
 export const smallClockOffsetMsMax = 200;
+/** The nodes' clocks always differ, by more than a write takes. */
+const usualClockOffsetsMs = [0, 60, -60, 120, -120];
 /** How long a node may keep issuing skewed timestamps after its clock has been corrected. */
 const clockSettlesMs = 1_000;
 
@@ -53,8 +55,6 @@ export const timing = {
 export interface FaultClusterOptions {
   /** The number of nodes; three by default. Each key always has three replicas. */
   readonly nodes?: number;
-  /** Whether the nodes get adjustable clocks. Requires libfaketime. */
-  readonly fakeClocks?: boolean;
   /** Defaults to the store's own setting. */
   readonly quorumMode?: NodeConfig['quorumMode'] | undefined;
   /** The path of an earlier release's entry point. Each node runs that release until it is upgraded. */
@@ -71,19 +71,20 @@ export class FaultCluster extends TemporaryCluster {
   #wasFarAhead = false;
   /** The entry point of each node that still runs an earlier release. */
   readonly #formerMains = new Map<string, string>();
+  readonly #hasMixedReleases: boolean;
   #isUpgraded = false;
 
-  private constructor(
-    network: FaultNetwork,
-    local: LocalCluster,
-    { fakeClocks = false, formerMain }: FaultClusterOptions,
-  ) {
+  private constructor(network: FaultNetwork, local: LocalCluster, { formerMain }: FaultClusterOptions) {
     super(local, folder);
     this.network = network;
     if (formerMain !== undefined) for (const id of this.ids) this.#formerMains.set(id, formerMain);
-    const library = fakeClocks ? fakeClockLibrary() : undefined;
-    if (library === undefined) return;
-    for (const id of this.ids) this.#clocks.set(id, new FakeClock(join(folder, `${id}.clock`), library));
+    this.#hasMixedReleases = formerMain !== undefined;
+    const library = fakeClockLibrary();
+    if (library === undefined) throw new Error('libfaketime is not installed');
+    for (const id of this.ids) {
+      this.#clocks.set(id, new FakeClock(join(folder, `${id}.clock`), library));
+      this.resetClock(id);
+    }
   }
 
   /** Creates the network and the nodes file, starts all nodes, and waits until they are settled. */
@@ -113,7 +114,16 @@ export class FaultCluster extends TemporaryCluster {
   /** Whether hints may count towards R and W. */
   get isSloppy(): boolean {
     const { quorumMode, quorum } = this.local.settings.config;
-    return quorumMode === 'sloppy' && this.ids.length > quorum.n;
+    // compat(0.11.0): its default is sloppy.
+    const mayBeSloppy =
+      quorumMode === 'sloppy' ||
+      (this.#hasMixedReleases && !('quorumMode' in this.local.settings.sharedFields));
+    return mayBeSloppy && this.ids.length > quorum.n;
+  }
+
+  /** Whether every node has asked for a key's timestamp before each write. Those of 0.11.0 do not. */
+  get hasLinearizableKeys(): boolean {
+    return this.local.settings.config.quorumMode === 'strict' && !this.#hasMixedReleases;
   }
 
   /** Whether `checkUpgraded` has returned true. */
@@ -175,6 +185,14 @@ export class FaultCluster extends TemporaryCluster {
     if (Math.abs(offsetMs) > smallClockOffsetMsMax) this.#farOffUntilMs.set(id, Infinity);
     else if (this.#farOffUntilMs.get(id) === Infinity)
       this.#farOffUntilMs.set(id, performance.now() + clockSettlesMs);
+  }
+
+  /** Returns a node's clock to its usual, small offset. */
+  resetClock(id: string): void {
+    this.setClock(
+      id,
+      usualClockOffsetsMs[this.ids.indexOf(this.node(id).id) % usualClockOffsetsMs.length] ?? 0,
+    );
   }
 
   /** Whether a node's timestamps may have been far from real time at any point since `sinceMs`, a `performance.now()` value. */

@@ -107,6 +107,7 @@ export class MixedLoad {
       checkOnlyLaterWritesWin({
         operations: operations.filter(({ key }) => this.#skewedKeys.has(key) === isSkewed),
         skewMicros: isSkewed ? Infinity : skewMs * 1_000,
+        isLinearizable: this.#cluster.hasLinearizableKeys,
         isEvictable: () => false,
       });
     return [

@@ -96,7 +96,7 @@ const clockFaults: readonly Fault[] = [
       : random.between(-smallClockOffsetMsMax, smallClockOffsetMsMax);
     cluster.setClock(id, offsetMs);
     await sleep(lastsMs);
-    cluster.setClock(id, 0);
+    cluster.resetClock(id);
     return `the clock of ${id} was ${offsetMs} ms off`;
   },
 ];

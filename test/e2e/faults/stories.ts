@@ -111,7 +111,6 @@ const resets: Story = {
 const clocks: Story = {
   name: 'clocks',
   title: 'a clock that is set far off is outvoted, and clocks that were all wrong block no client',
-  options: { fakeClocks: true },
   async run(cluster, load) {
     await sleep(warmUpMs);
     for (const offsetMs of [300, -60 * minuteMs, 10 * minuteMs]) {
@@ -126,7 +125,7 @@ const clocks: Story = {
     }
     for (const id of cluster.ids) cluster.setClock(id, 8 * 60 * minuteMs);
     await sleep(3_000);
-    for (const id of cluster.ids) cluster.setClock(id, 0);
+    for (const id of cluster.ids) cluster.resetClock(id);
     await expectRecovery(cluster, load);
   },
 };

@@ -23,7 +23,7 @@ export function withGroups(node: MemoryNode, names: readonly string[]): NodeApi 
       pagesOf: (record) => node.pagesOfRecord(record),
     },
     keys: new GroupKeys(node.siblings.keys, names),
-    config: () => ({ quorum: node.ring().quorum, members: [], valueBytesMax: 1 << 20 }),
+    config: () => ({ quorum: node.ring().quorum, quorumMode: 'strict', members: [], valueBytesMax: 1 << 20 }),
   });
   const { requests } = grouped;
   const overrides: Partial<FrontendNodeApi> = {

@@ -305,7 +305,12 @@ export class MemoryNode implements NodeApi {
       pagesOf: (record) => this.pagesOfRecord(record),
     },
     keys: new GroupKeys({ has: () => false }),
-    config: () => ({ quorum: { n: 3, r: 2, w: 2 }, members: [], valueBytesMax: Infinity }),
+    config: () => ({
+      quorum: { n: 3, r: 2, w: 2 },
+      quorumMode: 'strict',
+      members: [],
+      valueBytesMax: Infinity,
+    }),
   });
 
   updateKeys<Answer>(request: MultiKeyUpdateRequest<Answer>): Promise<UpdateOutcome<Answer>> {

@@ -52,15 +52,18 @@ export function withOlderData(
   body: (harness: SimHarness) => Promise<void>,
   seed = 1,
 ): Promise<void> {
-  return withSimCluster({ ...asInProduction, ...past.former, seed }, async (harness) => {
-    await put(harness, 1, { invoice: '7000', 'jobs:1': 'old' });
-    await harness.world.sleep(second);
-    await harness.machine(1).stop();
-    if (past.lacksLineage === true) await dropLineage(harness, 1);
-    for (const machine of harness.cluster.nodes.slice(1)) machine.replaceDisk();
-    editNodesFile(harness, past.size);
-    await body(harness);
-  });
+  return withSimCluster(
+    { ...asInProduction, quorumMode: 'sloppy', ...past.former, seed },
+    async (harness) => {
+      await put(harness, 1, { invoice: '7000', 'jobs:1': 'old' });
+      await harness.world.sleep(second);
+      await harness.machine(1).stop();
+      if (past.lacksLineage === true) await dropLineage(harness, 1);
+      for (const machine of harness.cluster.nodes.slice(1)) machine.replaceDisk();
+      editNodesFile(harness, past.size);
+      await body(harness);
+    },
+  );
 }
 
 export function editNodesFile(

@@ -24,7 +24,7 @@ export function withFastFloors(
   body: (harness: SimHarness) => Promise<void>,
 ): Promise<void> {
   return withSimCluster(
-    { ...asInProduction, timing: { floorMs: 300, floorLagMs }, ...options },
+    { quorumMode: 'sloppy', ...asInProduction, timing: { floorMs: 300, floorLagMs }, ...options },
     async (harness) => {
       await harness.world.sleep(5 * second);
       await body(harness);

@@ -89,7 +89,7 @@ export function withSimCluster(
         clusterName: 'stage',
         partitions: choosePartitionCount(nodes, 4),
         quorum: { n: 3, r: 2, w: 2 },
-        quorumMode: 'sloppy',
+        quorumMode: 'strict',
         valueBytesMax: 100_000,
         hintedHandoff: true,
         antiEntropy: true,

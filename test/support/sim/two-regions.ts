@@ -47,7 +47,7 @@ export function withTwoRegions(
     /** The settings in which `us` differs from `eu`. */
     readonly usSettings?: Partial<Pick<NodeConfig, 'valueBytesMax'>>;
   } & Pick<NodeConfig, 'foundingLevel' | 'upgrade'> &
-    Partial<Pick<NodeConfig, 'valueBytesMax' | 'quorum' | 'partitions'>>,
+    Partial<Pick<NodeConfig, 'valueBytesMax' | 'quorum' | 'quorumMode' | 'partitions'>>,
   run: (regions: TwoRegions) => Promise<void>,
 ): Promise<void> {
   const body = async (world: World): Promise<void> => {

@@ -89,8 +89,12 @@ export function sendWriteOutcome(
   extraHeaders?: readonly OutgoingHttpHeader[],
 ): void {
   if (outcome.kind === 'refused') {
-    const { code, message } = outcome;
-    return exchange.sendError({ code, message, details: { outcome: 'not-applied' } });
+    const { code, message, silence } = outcome;
+    return exchange.sendError({
+      code,
+      message,
+      details: { outcome: 'not-applied', ...quorumFailureDetails(silence) },
+    });
   }
   const headers = versionHeaders(outcome.dot, outcome);
   if (extraHeaders !== undefined) headers.push(...extraHeaders);

@@ -130,7 +130,7 @@ test('of several imports the newest version wins in whichever order they come, b
 
 for (const change of ['rewritten', 'given an expiry'] as const) {
   test(`a value that was ${change} while its delete was a hint is not restored after the delete`, () =>
-    withSimCluster({ nodes: 5 }, async (harness) => {
+    withSimCluster({ quorumMode: 'sloppy', nodes: 5 }, async (harness) => {
       const key = new SplitReplicas(harness);
       const [a] = key.replicas;
       await key.write(a, 'old');

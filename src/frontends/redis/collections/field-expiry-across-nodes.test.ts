@@ -80,7 +80,7 @@ test('a client that caches a hash is notified when one of its fields expires', (
   }));
 
 test('a command that changes only the expiries of fields does not undo a delete that is still a hint', () =>
-  withSimCluster({ nodes: 5 }, async (harness) => {
+  withSimCluster({ quorumMode: 'sloppy', nodes: 5 }, async (harness) => {
     const ask = createRequester(harness);
     const commands = [
       'HEXPIRE KEY 900 FIELDS 1 f0',

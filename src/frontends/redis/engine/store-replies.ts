@@ -4,7 +4,7 @@
  * The first word of an error is its code:
  * - `UNKNOWN`: the write may have been applied, or may be applied later.
  * - `NOQUORUM`: too few replicas replied to a read.
- * - `TRYAGAIN`: nothing was done, because too few nodes are available or an atomic update found no quorum.
+ * - `TRYAGAIN`: nothing was done, because too few nodes are available or a write found no quorum.
  * - `BUSY`: nothing was done; retry later.
  * - `ERR`: the request itself is invalid.
  * - Any other word is an error code of the store.
@@ -84,7 +84,7 @@ export function writeToReply(outcome: WriteOutcome): Reply {
   return outcome.kind === 'stored' ? okReply : failureToReply(outcome, 'plain write');
 }
 
-/** Error codes that become `TRYAGAIN` for an atomic update. Some cluster-mode clients retry automatically after `TRYAGAIN`. */
+/** Error codes that become `TRYAGAIN` for a write. Some cluster-mode clients retry automatically after `TRYAGAIN`. */
 const retryableCodes: ReadonlySet<ErrorCode> = new Set(['QUORUM_NOT_MET', 'NOT_READY']);
 
 /** The error reply for a request that was rejected, or whose outcome is unknown. */
@@ -94,7 +94,9 @@ export function failureToReply(outcome: Failure, mode: AccessMode): ErrorReply {
   const { kind, code, message } = outcome;
   if (kind === 'unknown') return errorReply(`UNKNOWN outcome unknown: ${message}`);
   return errorReply(
-    mode === 'update' && retryableCodes.has(code) ? `TRYAGAIN ${message}` : formatStoreError(code, message),
+    (mode === 'update' || mode === 'plain write') && retryableCodes.has(code)
+      ? `TRYAGAIN ${message}`
+      : formatStoreError(code, message),
   );
 }
 

@@ -23,7 +23,7 @@ import type { SimNode } from '../../../sim/sim-node.ts';
 import { sweep } from '../../../../test/support/sweeps.ts';
 
 test('sessions are stored, touched and deleted in both regions, but counters and locks are refused on their keys', () =>
-  withTwoRegions({}, async (regions) => {
+  withTwoRegions({ quorumMode: 'sloppy' }, async (regions) => {
     const { eu, us, until, world } = regions;
     await regions.join();
     await first(eu).members.regions.moveKeys(new Map([['sess:', 'any']]));
@@ -54,7 +54,7 @@ test('sessions are stored, touched and deleted in both regions, but counters and
 
 for (const policy of ['refuse', 'newest'] as const) {
   test(`a change of expiry adds no sibling to an active-active key, with the policy ${policy} [slow]`, () =>
-    withTwoRegions({}, async (regions) => {
+    withTwoRegions({ quorumMode: 'sloppy' }, async (regions) => {
       const { eu, us, until, world } = regions;
       await first(eu).members.set({ siblings: [{ prefix: 'cart:', redis: policy }] });
       await regions.join();
@@ -96,7 +96,7 @@ async function enableSessions(
 
 for (const nodes of sweep([3, 5])) {
   test(`an expiry update undoes no write that a long network partition has hidden from it, on ${nodes} nodes [slow]`, () =>
-    withTwoRegions({ nodes }, async (regions) => {
+    withTwoRegions({ quorumMode: 'sloppy', nodes }, async (regions) => {
       const { eu, us, until, world } = regions;
       const ask = await enableSessions(regions);
       const [inEu, inUs] = [eu.nodes[0], us.nodes[0]];
@@ -130,7 +130,7 @@ for (const nodes of sweep([3, 5])) {
 }
 
 test('an expiry update does not undo an old delete that is still a hint [slow]', () =>
-  withTwoRegions({ nodes: 5 }, async (regions) => {
+  withTwoRegions({ quorumMode: 'sloppy', nodes: 5 }, async (regions) => {
     const { eu, us, until, world } = regions;
     const ask = await enableSessions(regions);
     const key = bytes('sess:7');
@@ -163,44 +163,47 @@ function withPurgedSession(
     earlierRead: StoredRecord | undefined,
   ) => Promise<void>,
 ): Promise<void> {
-  return withTwoRegions({ nodes: 5, timing: { floorMs: 2_000, floorLagMs: 10_000 } }, async (regions) => {
-    const { eu, us, until, world } = regions;
-    const { network } = eu;
-    const ask = await enableSessions(regions);
-    const key = bytes('sess:7');
-    const partition = partitionOf(murmur3.tokenOf(key), eu.placement.partitions);
-    const replicaIds = eu.placement.replicaIds(partition);
-    const replicas = replicaIds.flatMap((replicaId) => eu.nodes.filter(({ id }) => id === replicaId));
-    const fallbacks = eu.nodes.filter(({ id }) => !replicaIds.includes(id));
-    const [fallbackIds, usIds] = [fallbacks.map(({ id }) => id), us.nodes.map(({ id }) => id)];
-    const usLeaderIds = us.placement.replicaIds(partition).slice(0, 1);
-    assert.equal(await ask(eu.nodes[0], 'SET sess:7 in EX 900'), 'OK');
-    await until(() => areInSync(regions));
-    network.partition(replicaIds, usIds);
-    network.partition(fallbackIds, usLeaderIds);
-    await world.sleep(second);
-    assert.equal(await ask(us.nodes[0], 'DEL sess:7'), 1);
-    await world.sleep(15 * second);
-    // The network fails between the read and the write of an `EXPIRE`.
-    const coordinator = apiOf(fallbacks[0]);
-    const { record } = (await coordinator.get({ key })) as { readonly record?: StoredRecord };
-    assert.ok(record !== undefined);
-    network.partition(fallbackIds, replicaIds);
-    await world.sleep(5 * second);
-    network.partition(fallbackIds, usIds, 'hold');
-    const { dot, value } = record.version;
-    const writeTimes = computeExpiryUpdateTimes(record, coordinator.wallNow());
-    const update = { key, value, context: dot, originalVersion: dot, writeTimes };
-    assert.equal((await coordinator.put(update)).kind, 'stored');
-    const earlierRead = (await coordinator.get({ key })) as { readonly record?: StoredRecord };
-    network.rejoin(replicaIds, usIds);
-    network.rejoin(fallbackIds, usLeaderIds);
-    await until(() => [...replicas, ...us.nodes].every(({ store }) => store?.status().keys === 0));
-    await story(regions, { replicas, fallbacks }, earlierRead.record);
-    network.heal();
-    await until(() => fallbacks.every(({ store }) => store?.hints().length === 0) && areInSync(regions));
-    for (const { nodes } of [eu, us]) assert.equal(await ask(nodes[0], 'EXISTS sess:7'), 0);
-  });
+  return withTwoRegions(
+    { quorumMode: 'sloppy', nodes: 5, timing: { floorMs: 2_000, floorLagMs: 10_000 } },
+    async (regions) => {
+      const { eu, us, until, world } = regions;
+      const { network } = eu;
+      const ask = await enableSessions(regions);
+      const key = bytes('sess:7');
+      const partition = partitionOf(murmur3.tokenOf(key), eu.placement.partitions);
+      const replicaIds = eu.placement.replicaIds(partition);
+      const replicas = replicaIds.flatMap((replicaId) => eu.nodes.filter(({ id }) => id === replicaId));
+      const fallbacks = eu.nodes.filter(({ id }) => !replicaIds.includes(id));
+      const [fallbackIds, usIds] = [fallbacks.map(({ id }) => id), us.nodes.map(({ id }) => id)];
+      const usLeaderIds = us.placement.replicaIds(partition).slice(0, 1);
+      assert.equal(await ask(eu.nodes[0], 'SET sess:7 in EX 900'), 'OK');
+      await until(() => areInSync(regions));
+      network.partition(replicaIds, usIds);
+      network.partition(fallbackIds, usLeaderIds);
+      await world.sleep(second);
+      assert.equal(await ask(us.nodes[0], 'DEL sess:7'), 1);
+      await world.sleep(15 * second);
+      // The network fails between the read and the write of an `EXPIRE`.
+      const coordinator = apiOf(fallbacks[0]);
+      const { record } = (await coordinator.get({ key })) as { readonly record?: StoredRecord };
+      assert.ok(record !== undefined);
+      network.partition(fallbackIds, replicaIds);
+      await world.sleep(5 * second);
+      network.partition(fallbackIds, usIds, 'hold');
+      const { dot, value } = record.version;
+      const writeTimes = computeExpiryUpdateTimes(record, coordinator.wallNow());
+      const update = { key, value, context: dot, originalVersion: dot, writeTimes };
+      assert.equal((await coordinator.put(update)).kind, 'stored');
+      const earlierRead = (await coordinator.get({ key })) as { readonly record?: StoredRecord };
+      network.rejoin(replicaIds, usIds);
+      network.rejoin(fallbackIds, usLeaderIds);
+      await until(() => [...replicas, ...us.nodes].every(({ store }) => store?.status().keys === 0));
+      await story(regions, { replicas, fallbacks }, earlierRead.record);
+      network.heal();
+      await until(() => fallbacks.every(({ store }) => store?.hints().length === 0) && areInSync(regions));
+      for (const { nodes } of [eu, us]) assert.equal(await ask(nodes[0], 'EXISTS sess:7'), 0);
+    },
+  );
 }
 
 test('a hinted expiry update does not revive a purged key in the other region [slow]', () =>
@@ -213,7 +216,7 @@ test('a hinted expiry update does not revive a purged key in the other region [s
   }));
 
 test('a hinted expiry update reaches the other region only through a replica [slow]', () =>
-  withTwoRegions({ nodes: 5 }, async (regions) => {
+  withTwoRegions({ quorumMode: 'sloppy', nodes: 5 }, async (regions) => {
     const { eu, us, until, world } = regions;
     const ask = await enableSessions(regions);
     const key = bytes('sess:7');
@@ -259,23 +262,26 @@ test('a hinted expiry update does not revive a purged key through a delayed copy
 
 for (const downCount of [2, 3]) {
   test(`a session that is written while ${downCount} of its replicas are down stays readable after expiry updates [slow]`, () =>
-    withTwoRegions({ nodes: 5, timing: { floorMs: 2_000, floorLagMs: 10_000 } }, async (regions) => {
-      const { eu, world } = regions;
-      const ask = await enableSessions(regions);
-      const partition = partitionOf(murmur3.tokenOf(bytes('sess:7')), eu.placement.partitions);
-      const downIds = eu.placement.replicaIds(partition).slice(0, downCount);
-      const liveNodes = eu.nodes.filter(({ id }) => !downIds.includes(id));
-      eu.network.partition(
-        downIds,
-        liveNodes.map(({ id }) => id),
-      );
-      await world.sleep(5 * second);
-      assert.equal(await ask(liveNodes[0], 'SET sess:7 in EX 900'), 'OK');
-      for (const node of liveNodes) {
-        await world.sleep(20 * second);
-        assert.equal(await ask(node, 'EXPIRE sess:7 3000'), 1);
-        assert.equal(await ask(node, 'GET sess:7'), 'in');
-        assert.equal(await ask(node, 'TTL sess:7'), 3000);
-      }
-    }));
+    withTwoRegions(
+      { quorumMode: 'sloppy', nodes: 5, timing: { floorMs: 2_000, floorLagMs: 10_000 } },
+      async (regions) => {
+        const { eu, world } = regions;
+        const ask = await enableSessions(regions);
+        const partition = partitionOf(murmur3.tokenOf(bytes('sess:7')), eu.placement.partitions);
+        const downIds = eu.placement.replicaIds(partition).slice(0, downCount);
+        const liveNodes = eu.nodes.filter(({ id }) => !downIds.includes(id));
+        eu.network.partition(
+          downIds,
+          liveNodes.map(({ id }) => id),
+        );
+        await world.sleep(5 * second);
+        assert.equal(await ask(liveNodes[0], 'SET sess:7 in EX 900'), 'OK');
+        for (const node of liveNodes) {
+          await world.sleep(20 * second);
+          assert.equal(await ask(node, 'EXPIRE sess:7 3000'), 1);
+          assert.equal(await ask(node, 'GET sess:7'), 'in');
+          assert.equal(await ask(node, 'TTL sess:7'), 3000);
+        }
+      },
+    ));
 }

@@ -32,7 +32,7 @@ function withCarts(
   options: Parameters<typeof withTwoRegions>[0],
   run: (carts: Carts) => Promise<void>,
 ): Promise<void> {
-  return withTwoRegions(options, async (regions) => {
+  return withTwoRegions({ quorumMode: 'sloppy', ...options }, async (regions) => {
     const { eu, us, until, world } = regions;
     await first(eu).members.set({ siblings: [{ prefix: 'cart:', redis: 'newest' }] });
     await regions.join();

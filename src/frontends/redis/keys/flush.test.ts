@@ -172,7 +172,7 @@ test('a flush without a client spares what is imported after its start, although
   }));
 
 test('a flush without a client spares a later write that only hints hold [slow]', () =>
-  withStage({ nodes: 5 }, async (stage, { node, nodes, cluster, world }) => {
+  withStage({ quorumMode: 'sloppy', nodes: 5 }, async (stage, { node, nodes, cluster, world }) => {
     const ids = nodes.map(({ id }) => id);
     const key =
       names('k', 100).find((name) => node(1).placementOf(bytes(name)).owners.includes(node(1).id)) ??
@@ -249,7 +249,7 @@ for (const requests of [
     ['overloaded', null],
   ] as const) {
     test(`on a closed connection, the write of "${requests.join('; ')}" ${expected === null ? 'is dropped' : 'runs'} if the node was ${condition} [slow]`, (context) =>
-      withStage({}, async (stage, { machine, node, world, slowDown }) => {
+      withStage({ quorumMode: 'sloppy' }, async (stage, { machine, node, world, slowDown }) => {
         await stage.run('SET k0 old');
         const release = stage.holdScans();
         await stage.timeOut(requests);

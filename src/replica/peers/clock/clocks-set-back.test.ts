@@ -51,7 +51,7 @@ async function restart(harness: SimHarness, ...numbers: readonly number[]): Prom
 }
 
 test('a member that joins a lone founder mints timestamps above its versions, also after a restart', () =>
-  withClocksSetBack(alone, async (harness, old) => {
+  withClocksSetBack({ ...alone, quorumMode: 'sloppy' }, async (harness, old) => {
     await join(harness, 2);
     assert.ok(compareDots(await write(harness, 1, 'of the founder'), old) > 0);
     kill(harness.machine(1));
@@ -151,7 +151,7 @@ for (const options of [alone, { nodes: 5 }]) {
 }
 
 test('at level 4, a restarted node refuses writes while no peer knows its future timestamps', () =>
-  withClocksSetBack({ foundingLevel: 4, upgrade: 'manual' }, async (harness) => {
+  withClocksSetBack({ foundingLevel: 4, upgrade: 'manual', quorumMode: 'sloppy' }, async (harness) => {
     for (const machine of harness.nodes) await machine.stop();
     await restart(harness, 1);
     await harness.world.sleep(5 * second);

@@ -2,7 +2,7 @@
  * The node's hybrid logical clock. It follows the cluster time (member-clocks.ts), and stays monotonic across restarts.
  *
  * A restart continues from a bound that is persisted on disk. The clock itself may pass that bound: neither `mint` nor `observe` waits for
- * the disk. It is the caller that must not *send* a new timestamp until `reserve` allows it. See rules B1 to B4, and the gap in B1, in
+ * the disk. It is the caller that must not *send* a new timestamp until `reserve` allows it. See rules B1 to B4 in
  * docs/internals/clocks-and-rebuilds.md.
  *
  * The bound is set one second ahead (its *lead*), and is extended in the background after half a second. So a busy node rarely waits for the

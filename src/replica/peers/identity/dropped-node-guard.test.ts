@@ -232,27 +232,24 @@ for (const hasWritten of [true, false]) {
 }
 
 test('a node that passes its check does not vouch for another whose return the members have missed [slow]', () =>
-  withFastFloors(
-    { nodes: 5, partitions: 32, hintedHandoff: false, quorumMode: 'strict' },
-    async (harness) => {
-      const isOwner = (key: string, number: number): boolean =>
-        harness.node(1).placementOf(bytes(key)).owners.includes(id(number));
-      const key =
-        manyKeys.find((each) => isOwner(each, 1) && isOwner(each, 5) && !isOwner(each, 4)) ?? assert.fail();
-      await runWith(harness, 3, 5);
-      relist(harness, 5);
-      await start(harness, [1, 4, 5], 3);
-      kill(harness.machine(4));
-      await start(harness, [4], 3);
-      await put(harness, 1, { [key]: 'returned' });
-      relist(harness, 3);
-      harness.machine(1).replaceDisk();
-      await start(harness, [1, 2, 3], 2 * longSeconds);
-      await runWith(harness, 5, 2 * longSeconds);
-      assert.match(await storedText(harness, 5), /returned/);
-      assert.deepEqual(listApart(harness), [5]);
-    },
-  ));
+  withFastFloors({ nodes: 5, partitions: 32, hintedHandoff: false }, async (harness) => {
+    const isOwner = (key: string, number: number): boolean =>
+      harness.node(1).placementOf(bytes(key)).owners.includes(id(number));
+    const key =
+      manyKeys.find((each) => isOwner(each, 1) && isOwner(each, 5) && !isOwner(each, 4)) ?? assert.fail();
+    await runWith(harness, 3, 5);
+    relist(harness, 5);
+    await start(harness, [1, 4, 5], 3);
+    kill(harness.machine(4));
+    await start(harness, [4], 3);
+    await put(harness, 1, { [key]: 'returned' });
+    relist(harness, 3);
+    harness.machine(1).replaceDisk();
+    await start(harness, [1, 2, 3], 2 * longSeconds);
+    await runWith(harness, 5, 2 * longSeconds);
+    assert.match(await storedText(harness, 5), /returned/);
+    assert.deepEqual(listApart(harness), [5]);
+  }));
 
 for (const [first, earlierEdit] of [
   [1, undefined],

@@ -217,21 +217,24 @@ test('the settings of founders do not replace those of the older side', () =>
 
 for (const nodes of sweep([3, 5])) {
   test(`the late founder of ${nodes} joins after an atomic update, also through a founder that it has never met`, () =>
-    withSimCluster({ ...asInProduction, nodes, started: nodes - 1 }, async (harness) => {
-      assert.equal(await increment(harness, 1), 1);
-      kill(harness.machine(1));
-      await start(harness, [nodes]);
-      harness.cluster.cutPower('lose');
-      await start(harness, [1, nodes]);
-      assert.ok(harness.node(1).peers().at(-1)?.up);
-      await start(harness, numbersTo(nodes));
-      await until(harness, () => isMerged(harness));
-      assert.equal(await increment(harness, nodes), 2);
-    }));
+    withSimCluster(
+      { quorumMode: 'sloppy', ...asInProduction, nodes, started: nodes - 1 },
+      async (harness) => {
+        assert.equal(await increment(harness, 1), 1);
+        kill(harness.machine(1));
+        await start(harness, [nodes]);
+        harness.cluster.cutPower('lose');
+        await start(harness, [1, nodes]);
+        assert.ok(harness.node(1).peers().at(-1)?.up);
+        await start(harness, numbersTo(nodes));
+        await until(harness, () => isMerged(harness));
+        assert.equal(await increment(harness, nodes), 2);
+      },
+    ));
 }
 
 test('before the last founder starts, a node can join, and a founder can be restored or lose its disk', () =>
-  withSimCluster({ ...asInProduction, nodes: 5, started: 4 }, async (harness) => {
+  withSimCluster({ quorumMode: 'sloppy', ...asInProduction, nodes: 5, started: 4 }, async (harness) => {
     assert.equal(await increment(harness, 1), 1);
     await join(harness, 6);
     await beginGeneration(harness.machine(2).disk.session(), harness.world.random.fork('restore'));
@@ -245,18 +248,21 @@ test('before the last founder starts, a node can join, and a founder can be rest
 
 for (const isInFile of [true, false]) {
   test(`two new nodes of five with a plain write ${isInFile ? 'join if their nodes file has' : 'stay apart if their nodes file lacks'} the key groups`, () =>
-    withSimCluster({ ...asInProduction, ...(isInFile && { groups }) }, async (harness) => {
-      if (!isInFile) await harness.node(1).members.set({ groups });
-      await put(harness, 1, { invoice: '7000', 'jobs:1': 'old' });
-      await harness.world.sleep(second);
-      harness.cluster.cutPower('lose');
-      editNodesFile(harness, 5);
-      await start(harness, [4, 5]);
-      await put(harness, 4, { [isInFile ? 'session' : 'jobs:2']: 'new' });
-      await start(harness, [1, 2, 3]);
-      if (isInFile) await assertMerged(harness, { session: 'new' });
-      else assert.equal(harness.node(4).peers()[0]?.divergence, 'older');
-    }));
+    withSimCluster(
+      { quorumMode: 'sloppy', ...asInProduction, ...(isInFile && { groups }) },
+      async (harness) => {
+        if (!isInFile) await harness.node(1).members.set({ groups });
+        await put(harness, 1, { invoice: '7000', 'jobs:1': 'old' });
+        await harness.world.sleep(second);
+        harness.cluster.cutPower('lose');
+        editNodesFile(harness, 5);
+        await start(harness, [4, 5]);
+        await put(harness, 4, { [isInFile ? 'session' : 'jobs:2']: 'new' });
+        await start(harness, [1, 2, 3]);
+        if (isInFile) await assertMerged(harness, { session: 'new' });
+        else assert.equal(harness.node(4).peers()[0]?.divergence, 'older');
+      },
+    ));
 }
 
 test('an older node without a cluster id keeps its data, although the founders have removed it', () =>
@@ -272,14 +278,17 @@ test('an older node without a cluster id keeps its data, although the founders h
   }));
 
 test('without anti-entropy, a late founder serves while another founder is down', () =>
-  withSimCluster({ ...asInProduction, started: 2, antiEntropy: false }, async (harness) => {
-    kill(harness.machine(2));
-    await start(harness, [3]);
-    assert.equal(await increment(harness, 3), 1);
-  }));
+  withSimCluster(
+    { quorumMode: 'sloppy', ...asInProduction, started: 2, antiEntropy: false },
+    async (harness) => {
+      kill(harness.machine(2));
+      await start(harness, [3]);
+      assert.equal(await increment(harness, 3), 1);
+    },
+  ));
 
 test('two new nodes of five lose no plain write to an unreported tombstone floor [slow]', (t) =>
-  withSimCluster({ ...asInProduction, timing: fastFloor }, async (harness) => {
+  withSimCluster({ quorumMode: 'sloppy', ...asInProduction, timing: fastFloor }, async (harness) => {
     omitReport(t, [1, 2, 3]);
     const { cluster, world } = harness;
     await put(harness, 1, { invoice: '7000' });
@@ -417,7 +426,7 @@ test('founders with writes join only once the older node has saved their request
   }));
 
 test('three older nodes cannot all return to their former nodes file while two new ones merge their writes [slow]', () =>
-  withSimCluster({ ...asInProduction, timing: fastFloor }, async (harness) => {
+  withSimCluster({ quorumMode: 'sloppy', ...asInProduction, timing: fastFloor }, async (harness) => {
     await put(harness, 1, { invoice: '7000', 'jobs:1': 'old' });
     await harness.world.sleep(second);
     harness.cluster.cutPower('lose');
@@ -436,7 +445,7 @@ test('three older nodes cannot all return to their former nodes file while two n
   }));
 
 test('two new nodes of five with a write join while an older node is dead, so that it can be removed [slow]', () =>
-  withSimCluster(asInProduction, async (harness) => {
+  withSimCluster({ quorumMode: 'sloppy', ...asInProduction }, async (harness) => {
     await put(harness, 1, { invoice: '7000' });
     await harness.world.sleep(second);
     harness.cluster.cutPower('lose');
@@ -531,15 +540,18 @@ for (const past of [grownToThree, grownToFive]) {
 }
 
 test('a lone founder with workers stores no write that it cannot acknowledge', () =>
-  withSimCluster({ ...asInProduction, nodes: 6, workers: 2, started: 2 }, async (harness) => {
-    await harness.world.sleep(10 * second);
-    for (const number of numbersTo(20))
-      assert.equal(
-        (await harness.node(1).put({ key: bytes(`key${number}`), value: bytes('new') })).kind,
-        'refused',
-      );
-    for (const number of [1, 2]) assert.equal(harness.machine(number).store?.status().keys, 0);
-  }));
+  withSimCluster(
+    { quorumMode: 'sloppy', ...asInProduction, nodes: 6, workers: 2, started: 2 },
+    async (harness) => {
+      await harness.world.sleep(10 * second);
+      for (const number of numbersTo(20))
+        assert.equal(
+          (await harness.node(1).put({ key: bytes(`key${number}`), value: bytes('new') })).kind,
+          'refused',
+        );
+      for (const number of [1, 2]) assert.equal(harness.machine(number).store?.status().keys, 0);
+    },
+  ));
 
 for (const past of [grownToThree, grownToFive]) {
   test(`${past.name}: a founder that resumes still yields to older data that others have fetched meanwhile [slow]`, () =>

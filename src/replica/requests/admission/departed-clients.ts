@@ -11,6 +11,7 @@
  *   has left                      may have been sent before a recent freeze was found  dropped: pause
  *   has left at once                                                                   runs
  *   has left                      is queued for admission, or behind its large writes  dropped: overload
+ *   has left                      has waited long for its key's timestamp              dropped: replicas (timestamp-query.ts)
  *   has left                      may have been sent before a recent stall ended       dropped: pause or disk
  *   has left, and lost a write                                                         dropped: earlier-drop
  *   has left                                                                           runs
@@ -68,7 +69,7 @@ export interface Stall {
 }
 
 /** The queue in which a request has waited, or a recent stall that may have delayed it. */
-export type Delay = 'overload' | 'large-writes' | Stall;
+export type Delay = 'overload' | 'large-writes' | 'replicas' | Stall;
 
 export type DropCause = keyof typeof dropReasons;
 
@@ -84,7 +85,7 @@ export function findDropCause(
   if (typeof delay === 'object' && delay.countAtFreeze > (presence?.stallCountAtSend ?? Infinity))
     return 'pause';
   if (presence?.hasLeftAtOnce === true) return undefined;
-  if (delay === 'overload') return delay;
+  if (delay === 'overload' || delay === 'replicas') return delay;
   if (delay !== undefined && mayHaveSentBefore(client, delay)) return delay.cause;
   return presence?.hasDroppedWrite === true ? 'earlier-drop' : undefined;
 }
@@ -106,6 +107,7 @@ export function recordDrop(observer: Observer, client: WaitingClient | undefined
 const dropReasons = {
   overload: 'it was queued while this node was overloaded or starting',
   'large-writes': "it was queued behind other clients' large writes",
+  replicas: "the key's replicas were slow to report its timestamp",
   pause: 'this process had paused',
   disk: 'the disk had stalled',
   'earlier-drop': 'an earlier write of the connection was dropped',

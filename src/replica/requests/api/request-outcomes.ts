@@ -107,6 +107,7 @@ export type WriteOutcome =
       readonly kind: 'refused';
       readonly code: ErrorCode;
       readonly message: string;
+      readonly silence?: QuorumFailure | undefined;
     };
 
 export type ReadOutcome =

@@ -80,6 +80,11 @@ export const clientGoneRefusal: Refusal = {
   message: 'the client disconnected; the request was not executed',
 };
 
+export const stalledNodeRefusal: Refusal = {
+  code: 'OVERLOADED',
+  message: 'the write timed out while this node was stalled; nothing was changed',
+};
+
 /** The refusal for a write whose timestamp would be later than its client's deadline. */
 export const deadlineRefusal: Refusal = {
   code: 'REQUEST_TIMEOUT',

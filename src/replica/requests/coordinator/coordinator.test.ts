@@ -207,7 +207,7 @@ test('a replica that is down gets a hint for each write', () =>
   }));
 
 test('writes that only one replica acknowledges are unknown, each with its own details', () =>
-  withSimCluster({ hintedHandoff: false }, async ({ node, machine }) => {
+  withSimCluster({ quorumMode: 'sloppy', hintedHandoff: false }, async ({ node, machine }) => {
     machine(2).scope?.pause();
     machine(3).scope?.pause();
     const outcomes = await put(node(1), putsOf(5));

@@ -2,7 +2,8 @@
  * The coordinator of client requests. Every node acts as a coordinator.
  *
  * Each request first passes admission control (admission-gate.ts), and its timeout includes the wait there. Queued requests that are
- * admitted in the same event-loop tick start together. request-sender.ts sends them to the replicas.
+ * admitted in the same event-loop tick start together. A write with a strict quorum then asks for its key's timestamp
+ * (timestamp-query.ts). request-sender.ts sends the requests to the replicas.
  */
 
 import type { NodeId } from '../../../core/config.ts';
@@ -25,6 +26,7 @@ import { RequestDurations } from './request-durations.ts';
 import type { ReadOutcome, ScanOutcome, ScanRequest, WriteOutcome } from '../api/request-outcomes.ts';
 import type { ReplicaSet } from '../../../core/ring/quorum.ts';
 import { RequestSender, type OnRequestDone } from './request-sender.ts';
+import { TimestampQueries } from './timestamp-query.ts';
 import { TimestampQueue, type SendHeldWrites } from './timestamp-queue.ts';
 import { StallDetector } from '../admission/stall-detector.ts';
 import {
@@ -109,6 +111,7 @@ export class Coordinator implements ClientRequests {
   readonly durations = new RequestDurations();
   #nodeContext: NodeContext;
   readonly #sender: RequestSender;
+  readonly #timestampQueries: TimestampQueries;
   readonly #timestampQueue: TimestampQueue;
   readonly #refusals: ReturnType<typeof createAdmissionRefusals>;
   readonly #largeWriteLimiter: LargeWriteLimiter;
@@ -131,6 +134,7 @@ export class Coordinator implements ClientRequests {
     this.#timestampQueue = new TimestampQueue(nodeContext, this.stallDetector);
     this.#largeWriteLimiter = new LargeWriteLimiter(nodeContext);
     this.#sender = new RequestSender(nodeContext, actor, groupKeys);
+    this.#timestampQueries = new TimestampQueries(nodeContext, (write) => this.#sender.needsConsensus(write));
     this.#refusals = createAdmissionRefusals(nodeContext.config.id);
   }
 
@@ -224,6 +228,7 @@ export class Coordinator implements ClientRequests {
   switchEpoch(nodeContext: NodeContext): void {
     this.#nodeContext = nodeContext;
     this.#sender.switchEpoch(nodeContext);
+    this.#timestampQueries.switchEpoch(nodeContext);
   }
 
   /** Reads one page of a cluster-wide scan. `localResponder` serves the scan requests that are addressed to this node. */
@@ -258,6 +263,7 @@ export class Coordinator implements ClientRequests {
     this.#isStopping = true;
     this.stallDetector.stop();
     this.#sender.stop();
+    this.#timestampQueries.stop();
     this.#largeWriteLimiter.stop();
     this.gate.stop();
   }
@@ -420,15 +426,22 @@ export class Coordinator implements ClientRequests {
       if (isLarge) this.#largeWriteLimiter.release(write);
       if (outcome === undefined) this.#groupRequests().put([write]);
     };
-    const reservation = this.#nodeContext.nodeClock.reserve();
-    if (reservation === undefined && this.#timestampQueue.isOpen) {
-      this.#sender.sendWrites(writes, waitedMs, onOutcome);
-      return;
-    }
     const refuse = (write: WriteRequest, refusal: Refusal): void =>
       onOutcome(write, { kind: 'refused', ...refusal });
-    const stamp = (): SendHeldWrites => this.#sender.stampWrites(writes, onOutcome);
-    this.#timestampQueue.hold({ writes, waitedMs, stamp, refuse }, reservation);
+    const proceed = (queried: readonly WriteRequest[], elapsedMs: number): void => {
+      const { nodeClock } = this.#nodeContext;
+      // A causal context can lift the clock above its saved bound, so it comes before the reservation (B1).
+      for (const { options } of queried)
+        if (options?.context !== undefined) nodeClock.observe(options.context);
+      const reservation = nodeClock.reserve();
+      if (reservation === undefined && this.#timestampQueue.isOpen) {
+        this.#sender.sendWrites(queried, elapsedMs, onOutcome);
+        return;
+      }
+      const stamp = (): SendHeldWrites => this.#sender.stampWrites(queried, onOutcome);
+      this.#timestampQueue.hold({ writes: queried, waitedMs: elapsedMs, stamp, refuse }, reservation);
+    };
+    this.#timestampQueries.add({ writes, waitedMs, proceed, refuse });
   }
 
   /**

@@ -178,7 +178,6 @@ export class RequestSender {
     onDone: OnRequestDone<WriteRequest, WriteOutcome>,
   ): SendHeldWrites {
     const { nodeClock, clock, replica } = this.#nodeContext;
-    for (const { options } of writes) if (options?.context !== undefined) nodeClock.observe(options.context);
     const first = nodeClock.mint(writes.length);
     const mintedAtMs = clock.monotonicNow();
     // From now on, the round of an earlier write can overtake these timestamps, as it can those of writes in flight.
@@ -201,7 +200,7 @@ export class RequestSender {
     const plainWrites: WriteRequest[] = [];
     const writeOrder = this.#writeOrder;
     for (const write of writes) {
-      if (this.#needsConsensus(write)) this.#sendViaConsensus(write, waitedMs, onDone);
+      if (this.needsConsensus(write)) this.#sendViaConsensus(write, waitedMs, onDone);
       else {
         writeOrder.begin(write.token);
         plainWrites.push(write);
@@ -218,7 +217,7 @@ export class RequestSender {
    * Whether a write goes straight to a Paxos round, because this node holds a Paxos-written version of its key. Always false if the plain
    * write path would refuse the write or treat it specially.
    */
-  #needsConsensus(write: WriteRequest): boolean {
+  needsConsensus(write: WriteRequest): boolean {
     const { replica, nodeClock } = this.#nodeContext;
     if (!replica.hasConsensusVersion(write.token)) return false;
     const { originalVersion, onDotAssigned, context: causalContext } = write.options ?? {};

@@ -36,7 +36,7 @@ for (const [nodes, workers] of [
   [5, 3],
 ] as const) {
   test(`the workers of one of ${nodes} machines acknowledge no write alone`, () =>
-    withSimCluster({ nodes: nodes * workers, workers }, async (harness) => {
+    withSimCluster({ quorumMode: 'sloppy', nodes: nodes * workers, workers }, async (harness) => {
       await killAll(
         harness,
         Array.from({ length: (nodes - 1) * workers }, (_, at) => workers + 1 + at),
@@ -46,7 +46,7 @@ for (const [nodes, workers] of [
 }
 
 test('two of five machines acknowledge every write, and each of them holds it [slow]', () =>
-  withSimCluster({ nodes: 10, workers: 2 }, async (harness) => {
+  withSimCluster({ quorumMode: 'sloppy', nodes: 10, workers: 2 }, async (harness) => {
     await killAll(harness, [5, 6, 7, 8, 9, 10]);
     assert.deepEqual(await outcomesAt(harness, [1, 2, 3, 4]), ['stored']);
     for (const number of [1, 2]) harness.machine(number).replaceDisk();
@@ -56,7 +56,7 @@ test('two of five machines acknowledge every write, and each of them holds it [s
   }));
 
 test('with exactly N machines, no worker stands in for a replica', () =>
-  withSimCluster({ nodes: 6, workers: 2 }, async (harness) => {
+  withSimCluster({ quorumMode: 'sloppy', nodes: 6, workers: 2 }, async (harness) => {
     const key = bytes('key');
     assert.deepEqual(await outcomesAt(harness, [1], [key]), ['stored']);
     const owners = harness
@@ -70,13 +70,13 @@ test('with exactly N machines, no worker stands in for a replica', () =>
   }));
 
 test('empty machines report no key as missing while the workers of another machine may hold it', () =>
-  withSimCluster({ nodes: 6, workers: 2, started: 4, seed: 1 }, async (harness) => {
+  withSimCluster({ quorumMode: 'sloppy', nodes: 6, workers: 2, started: 4, seed: 1 }, async (harness) => {
     await harness.world.sleep(12 * second);
     for (const key of keys) assert.equal((await harness.node(1).get({ key })).kind, 'unavailable');
   }));
 
 test('readiness counts the workers of a machine as one copy of a write', () =>
-  withSimCluster({ nodes: 6, workers: 2 }, async (harness) => {
+  withSimCluster({ quorumMode: 'sloppy', nodes: 6, workers: 2 }, async (harness) => {
     await killAll(harness, [5, 6]);
     assert.equal(harness.node(1).readiness().write, true);
     await killAll(harness, [3, 4]);
@@ -84,14 +84,14 @@ test('readiness counts the workers of a machine as one copy of a write', () =>
   }));
 
 test('with fewer machines than N, workers count as copies', () =>
-  withSimCluster({ nodes: 4, workers: 2 }, async (harness) => {
+  withSimCluster({ quorumMode: 'sloppy', nodes: 4, workers: 2 }, async (harness) => {
     await killAll(harness, [3, 4]);
     assert.deepEqual(await outcomesAt(harness, [1, 2]), ['stored']);
   }));
 
 for (const coordinator of [1, 2]) {
   test(`a fallback whose hints for one replica are at their limit stores a hint for another, through n${coordinator} [slow]`, () =>
-    withSimCluster({ nodes: 4, hintBytesPerTargetMax: 20_000 }, async (harness) => {
+    withSimCluster({ quorumMode: 'sloppy', nodes: 4, hintBytesPerTargetMax: 20_000 }, async (harness) => {
       const ownedBy = (owners: string): Uint8Array[] =>
         Array.from({ length: 400 }, (_, at) => keyOf(at)).filter(
           (key) => harness.node(1).placementOf(key).owners.toSorted().join() === owners,

@@ -35,10 +35,16 @@ for (const nodes of [3, 5, 9]) {
       // The timeout must end before the failure detector suspects the replicas.
       withSimCluster({ nodes, timing: { requestTimeoutMs: 1_000 } }, async (harness) => {
         const { key, others } = isolate(harness);
-        const outcome = await harness.node(1).put({ key, value: someValue, timeoutMs });
-        assert.ok(outcome.kind === 'unknown');
-        assert.deepEqual(outcome.silence, { isTimeout: true, replicas: others });
-        assert.match(outcome.message, new RegExp(`^timed out.*no answer from ${others.join(', ')}`));
+        const [strict, sloppy] = await Promise.all(
+          (['strict', 'sloppy'] as const).map((quorumMode) =>
+            harness.node(1).put({ key, value: someValue, timeoutMs, quorumMode }),
+          ),
+        );
+        assert.ok(strict?.kind === 'refused' && sloppy?.kind === 'unknown');
+        for (const outcome of [strict, sloppy]) {
+          assert.deepEqual(outcome.silence, { isTimeout: true, replicas: others });
+          assert.match(outcome.message, new RegExp(`^timed out.*no answer from ${others.join(', ')}`));
+        }
       }));
   }
 
@@ -64,6 +70,8 @@ test('a write that fails at once, since replicas are down, names them and is no 
   withSimCluster({}, async (harness) => {
     const { key, others } = isolate(harness);
     await harness.world.sleep(10 * second);
-    const outcome = await harness.node(1).put({ key, value: someValue, w: 3, quorumMode: 'strict' });
-    assert.deepEqual(outcome.kind === 'unknown' && outcome.silence, { isTimeout: false, replicas: others });
+    for (const quorumMode of ['strict', 'sloppy'] as const) {
+      const outcome = await harness.node(1).put({ key, value: someValue, w: 3, quorumMode });
+      assert.deepEqual(outcome.kind !== 'stored' && outcome.silence, { isTimeout: false, replicas: others });
+    }
   }));

@@ -21,13 +21,15 @@ class QueueFixture {
   readonly homes = { regions: {} };
   /** The timestamps with which each write was sent, or what happened to it instead. */
   readonly events: string[] = [];
+  /** The saves of the clock's bound that new timestamps must wait for. */
+  readonly saves: Promise<void>[] = [];
   readonly #stallDetector = new StallDetector({ clock: this.clock, observer: silentObserver });
   readonly #queue = new TimestampQueue(
     {
       clock: this.clock,
       homes: this.homes,
       config: { timing: defaultTiming },
-      nodeClock: { reserve: () => undefined },
+      nodeClock: { reserve: () => this.saves.shift() },
     } as unknown as NodeContext,
     this.#stallDetector,
   );
@@ -62,11 +64,11 @@ class QueueFixture {
   }
 }
 
-test('a write is restamped if the process pauses while its timestamp is minted', async () => {
+test('a write is refused if the process pauses beyond its timeout while its timestamp is minted', async () => {
   const queue = new QueueFixture();
   queue.hold({}, { onStamp: () => queue.pause() });
   await queue.runFor(1000);
-  assert.deepEqual(queue.events, ['new']);
+  assert.deepEqual(queue.events, ['refused']);
 });
 
 for (const [heldMs, hasLeft, expected] of [
@@ -83,35 +85,32 @@ for (const [heldMs, hasLeft, expected] of [
   });
 }
 
-test('the write of a client that left during a pause is not restamped behind another write', async () => {
+test('a restamped write waits until the bound of the clock is on disk, and the writes behind it are restamped too', async () => {
   const queue = new QueueFixture();
+  queue.hold({}, { save: sleep(queue.clock, 10) });
+  queue.homes.regions = {};
+  queue.saves.push(sleep(queue.clock, 100));
   queue.hold({});
-  queue.hold({ client: queue.createClient(true), options: { timeoutMs: 60_000 } });
-  queue.pause();
-  await setImmediate();
-  assert.deepEqual(queue.events, ['new', 'dropped', 'refused']);
+  await queue.runFor(50);
+  assert.deepEqual(queue.events, []);
+  await queue.runFor(100);
+  assert.deepEqual(queue.events, ['new', 'new']);
 });
 
 const freshWrite: HeldWriteState = {
   ageMs: 999,
   timeoutMs: 1_000,
-  hasPaused: false,
-  isClientGone: false,
   isOvertaken: false,
   haveRegionsChanged: false,
 };
 
 for (const [situation, changes, expected] of [
   ['is within its timeout', {}, 'send'],
-  ['has met a short pause', { hasPaused: true }, 'send'],
-  ['has lost its client', { isClientGone: true }, 'send'],
   ['is behind a restamped write', { isOvertaken: true }, 'restamp'],
   ['was stamped before a failover', { haveRegionsChanged: true }, 'restamp'],
   ['has timed out', { ageMs: 1_000 }, 'refuse'],
   ['has timed out behind a restamped write', { ageMs: 1_000, isOvertaken: true }, 'refuse'],
   ['has timed out during a failover', { ageMs: 1_000, haveRegionsChanged: true }, 'refuse'],
-  ['has timed out in a pause', { ageMs: 1_000, hasPaused: true }, 'restamp'],
-  ['has lost its client in a long pause', { ageMs: 1_000, hasPaused: true, isClientGone: true }, 'refuse'],
 ] as const) {
   test(`the decision on a held write that ${situation} is to ${expected} it`, () => {
     assert.equal(decideHeldWrite({ ...freshWrite, ...changes }), expected);

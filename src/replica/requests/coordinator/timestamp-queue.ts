@@ -4,10 +4,11 @@
  *
  * Writes get their timestamps on arrival, and leave in that order. A write whose deadline passes while it waits for the disk is refused.
  *
- * Repair and the tombstone floor rely on a timestamp being sent within the write's timeout. If a pause of the process outlasts that, a write
- * whose client still waits is restamped, as if it had spent the pause in the socket buffer. So are the writes behind it, to keep their order.
+ * Repair and the tombstone floor rely on a timestamp being sent within the write's timeout, so a write is also refused if a pause of the
+ * process outlasts that. With a new timestamp, it could replace what its client has written since it gave up.
  *
- * Writes are also restamped if the regions change meanwhile. A timestamp from before a failover would lose to the former home's writes.
+ * Writes are restamped if the regions change meanwhile, because a timestamp from before a failover would lose to the former home's writes.
+ * So are the writes behind them, to keep their order.
  */
 
 import { assert } from '../../../core/errors.ts';
@@ -15,7 +16,7 @@ import { stalledDiskRefusal } from '../../master/disk-watchdog.ts';
 import type { NodeContext } from '../../node-context.ts';
 import type { StallDetector } from '../admission/stall-detector.ts';
 import type { WriteRequest } from '../api/client-request.ts';
-import { clientGoneRefusal, toRefusal, type Refusal } from '../api/write-validation.ts';
+import { clientGoneRefusal, stalledNodeRefusal, toRefusal, type Refusal } from '../api/write-validation.ts';
 
 /** Sends writes with their timestamps from arrival, or with new ones. */
 export type SendHeldWrites = (
@@ -40,20 +41,12 @@ interface StampedWrites extends HeldWrites {
   readonly stallCount: number;
 }
 
-const heldTooLongRefusal: Refusal = {
-  code: 'OVERLOADED',
-  message: 'the write timed out while this node was stalled; nothing was changed',
-};
-
 /** The state of a held write once nothing holds it any longer. */
 export interface HeldWriteState {
   /** The age of the write's timestamp. */
   readonly ageMs: number;
   /** The longer of the write's own timeout and the configured one. */
   readonly timeoutMs: number;
-  /** Whether the process has paused since the write was stamped. */
-  readonly hasPaused: boolean;
-  readonly isClientGone: boolean;
   /** Whether a write ahead of it in the queue has been restamped. */
   readonly isOvertaken: boolean;
   readonly haveRegionsChanged: boolean;
@@ -64,9 +57,9 @@ export type HeldWriteDecision = 'send' | 'restamp' | 'refuse';
 
 /** Applies B5 of docs/internals/clocks-and-rebuilds.md. `StallDetector` may still drop the write of a client that has left. */
 export function decideHeldWrite(state: HeldWriteState): HeldWriteDecision {
-  const { ageMs, timeoutMs, hasPaused, isClientGone, isOvertaken, haveRegionsChanged } = state;
-  if (ageMs < timeoutMs) return isOvertaken || haveRegionsChanged ? 'restamp' : 'send';
-  return hasPaused && !isClientGone ? 'restamp' : 'refuse';
+  const { ageMs, timeoutMs, isOvertaken, haveRegionsChanged } = state;
+  if (ageMs >= timeoutMs) return 'refuse';
+  return isOvertaken || haveRegionsChanged ? 'restamp' : 'send';
 }
 
 export class TimestampQueue {
@@ -94,7 +87,7 @@ export class TimestampQueue {
 
   /** `reservation` is the result of `NodeClock.reserve`. */
   hold(held: HeldWrites, reservation: Promise<void> | undefined): void {
-    // In this order, a pause between any two steps that ages the timestamps is both measured and recognised as a pause.
+    // The time is read first, so that a pause while the timestamps are minted counts toward their age.
     const stallCount = this.#stallDetector.pollStallCount();
     const stampedAtMs = this.#nodeContext.clock.monotonicNow();
     const stamped = { ...held, stallCount, stampedAtMs, send: held.stamp() };
@@ -112,7 +105,7 @@ export class TimestampQueue {
     earlier: Promise<void> | undefined,
   ): Promise<void> {
     const { clock, config, nodeClock } = this.#nodeContext;
-    const { stampedAtMs, stallCount } = held;
+    const { stampedAtMs } = held;
     const restampCount = this.#restampCount;
     const regions = this.#homes?.regions;
     let { writes, waitedMs } = held;
@@ -123,13 +116,10 @@ export class TimestampQueue {
       // Check for a process pause only after the disk write, since the process may also pause during it.
       await Promise.all([this.#stallDetector.waitForPendingEofs(), earlier]);
       const ageMs = clock.monotonicNow() - stampedAtMs;
-      const hasPaused = this.#stallDetector.hasPausedSince(stallCount);
-      const decide = ({ options, client }: WriteRequest): HeldWriteDecision =>
+      const decide = ({ options }: WriteRequest): HeldWriteDecision =>
         decideHeldWrite({
           ageMs,
           timeoutMs: Math.max(options?.timeoutMs ?? 0, config.timing.requestTimeoutMs),
-          hasPaused,
-          isClientGone: client?.isDisconnected === true,
           isOvertaken: restampCount !== this.#restampCount,
           haveRegionsChanged: regions !== this.#homes?.regions,
         });
@@ -151,7 +141,7 @@ export class TimestampQueue {
     for (const write of writes) {
       if (this.#stallDetector.dropIfAbandoned(write.client)) refuse(write, clientGoneRefusal);
       else if (isTimely(write)) kept.push(write);
-      else refuse(write, heldTooLongRefusal);
+      else refuse(write, stalledNodeRefusal);
     }
     return kept;
   }

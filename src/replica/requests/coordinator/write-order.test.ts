@@ -101,7 +101,7 @@ test('a later write wins although the earlier write does not fit into a round th
 test('a later write that only hints could store wins although the earlier write is in its Paxos round [slow]', async () => {
   // A message takes 10 ms. The links to the replicas are reset during the earlier write's accept phase.
   for (const gapMs of [42, 45, 48]) {
-    await withSimCluster({ nodes: 6 }, async (harness) => {
+    await withSimCluster({ quorumMode: 'sloppy', nodes: 6 }, async (harness) => {
       const { world, cluster } = harness;
       const key = keyOn(harness, 'key', 'n2,n3,n4');
       await putUnderConsensus(harness, key);
