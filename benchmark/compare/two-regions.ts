@@ -6,7 +6,6 @@ import { promisify } from 'node:util';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import type { RunningServer } from '../../test/support/servers/server-process.ts';
-import { eventually } from '../../test/support/wait.ts';
 import { startVersion, type RunningStore } from '../suite/store-cluster.ts';
 
 const movedWithinMs = 60_000;

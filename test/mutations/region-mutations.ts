@@ -236,7 +236,7 @@ export const regionMutations: readonly Mutation[] = [
     name: 'region-add-waits-until-settled',
     guarantee: 'the first "regions add" of a new cluster works',
     file: 'src/cli/commands/regions.ts',
-    find: ' && page.groups_taking_in.length === 0',
+    find: ' || page.groups_taking_in.length > 0',
     replace: '',
     tests: ['src/cli/commands/regions.test.ts'],
   },

@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { defaultTiming } from '../../src/core/config.ts';
 import { limits } from '../../src/core/limits.ts';
-import type { Dot } from '../../src/core/record/dot.ts';
 import { operationClock } from '../../src/frontends/redis/engine/time-sliced-operation.ts';
 import { ScriptRunner } from '../../src/frontends/redis/scripts/script-runner.ts';
 import { GroupWrites } from '../../src/replica/groups/group-writes.ts';

@@ -26,6 +26,7 @@ import {
 } from '../../core/ring/cluster-record.ts';
 import { serializeClusterRecord } from '../../core/ring/cluster-record-json.ts';
 import type { Violation } from '../checkers/violation.ts';
+import type { Operation } from '../clients/history.ts';
 import { createCoordinatorMap } from '../clients/atomic-client.ts';
 import { type ListOperation, checkUpdatesLinearizable } from '../checkers/updates-are-linearizable.ts';
 import { TransferClient, TransferWorkload } from '../clients/transfer-workload.ts';
@@ -191,7 +192,6 @@ async function runScenario({ world, plan, openStore, history }: ScenarioRun): Pr
   const client = new SimClient({ world, history, random: world.random.fork('last reads') });
   const keys = keyNames(plan.workload);
   const finalReads = await Promise.all(keys.map((key) => client.get(random.pick(nodes), key)));
-  const readQuorumsIntersect = 2 * plan.quorum.r > plan.quorum.n;
   return {
     violations: [
       ...operator.violations,
@@ -200,10 +200,7 @@ async function runScenario({ world, plan, openStore, history }: ScenarioRun): Pr
       ...transfers.check(),
       ...toViolations('changes-end', errors),
       ...(await checkPlacement(cluster, plan)),
-      ...(isSloppy
-        ? []
-        : checkMonotonicReads({ history: attributePurgedDeletes(history.operations), readQuorumsIntersect })),
-      ...(hasLinearizableKeys(plan) ? checkNoOvertakenWrites({ history: history.operations }) : []),
+      ...checkOrder(plan, history.operations),
       ...checkAcknowledgedWritesSurvive({
         history: faultPhaseHistory,
         finalReads: attributePurgedDeletes(finalReads, history.operations),
@@ -556,4 +553,14 @@ class MembershipOperator {
     this.#world.coverage.count(counter);
     this.#world.note(text);
   }
+}
+
+/** The cluster may grow and have fallback nodes, so sloppy quorums promise no order, whatever its initial size. */
+function checkOrder(plan: SwarmPlan, history: readonly Operation[]): Violation[] {
+  if (plan.quorumMode === 'sloppy') return [];
+  const readQuorumsIntersect = 2 * plan.quorum.r > plan.quorum.n;
+  return [
+    ...checkMonotonicReads({ history: attributePurgedDeletes(history), readQuorumsIntersect }),
+    ...(hasLinearizableKeys(plan) ? checkNoOvertakenWrites({ history }) : []),
+  ];
 }
