@@ -7,7 +7,7 @@ import { limits } from '../../src/core/limits.ts';
 import { operationClock } from '../../src/frontends/redis/engine/time-sliced-operation.ts';
 import { ScriptRunner } from '../../src/frontends/redis/scripts/script-runner.ts';
 import { GroupWrites } from '../../src/replica/groups/group-writes.ts';
-import { ClientPresence, type WaitingClient } from '../../src/replica/requests/admission/departed-clients.ts';
+import type { WaitingClient } from '../../src/replica/requests/admission/departed-clients.ts';
 import { createWrite } from '../../src/replica/requests/api/client-request.ts';
 import {
   openPorts,

@@ -27,7 +27,7 @@ export interface AdmittedWrites {
   readonly writes: readonly WriteRequest[];
   /** How much of their timeouts the writes have used. */
   readonly waitedMs: number;
-  /** Gives writes their timestamps, and sends them. */
+  /** Gives writes their timestamps, and sends them. It may also get writes that were admitted just after these. */
   readonly proceed: (writes: readonly WriteRequest[], waitedMs: number) => void;
   readonly refuse: (write: WriteRequest, refusal: Refusal) => void;
 }
@@ -317,13 +317,17 @@ export class TimestampQueries {
       });
     }
     if (queues.length > 1) ready.sort((left, right) => left.position - right.position);
+    let first: QueuedWrite | undefined;
     let writes: WriteRequest[] = [];
-    for (const [index, { write, admitted, queuedAtMs }] of ready.entries()) {
-      writes.push(write);
-      if (ready[index + 1]?.admitted === admitted) continue;
-      admitted.proceed(writes, admitted.waitedMs + nowMs - queuedAtMs);
-      writes = [];
+    const proceed = (): void => first?.admitted.proceed(writes, nowMs - startOf(first));
+    for (const queued of ready) {
+      if (first === undefined || !canShareBatch(first, queued)) {
+        proceed();
+        [first, writes] = [queued, []];
+      }
+      writes.push(queued.write);
     }
+    proceed();
   }
 
   #findRefusal(
@@ -358,6 +362,20 @@ export class TimestampQueries {
   #timeoutOf({ options }: WriteRequest): number {
     return options?.timeoutMs ?? this.#nodeContext.config.timing.requestTimeoutMs;
   }
+}
+
+/** The writes of several ticks leave as one batch, which has the timeout of the first. This is how much earlier a write may then time out. */
+const sharedBatchSpanMsMax = 10;
+
+function canShareBatch(first: QueuedWrite, next: QueuedWrite): boolean {
+  if (first.admitted === next.admitted) return true;
+  const laterMs = startOf(next) - startOf(first);
+  return laterMs >= 0 && laterMs <= sharedBatchSpanMsMax && next.write.options?.timeoutMs === undefined;
+}
+
+/** When the write's timeout began. */
+function startOf({ queuedAtMs, admitted }: QueuedWrite): number {
+  return queuedAtMs - admitted.waitedMs;
 }
 
 function refuse(queued: QueuedWrite, refusal: Refusal): void {
