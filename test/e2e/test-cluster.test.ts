@@ -37,7 +37,7 @@ test('an application sees a node die and a network partition, and the recovery f
 
   await cluster.partition(['n1']);
   const alone = cluster.client('n1', patient).put('a', '2', { mode: 'strict' });
-  await assert.rejects(alone, (error) => error instanceof StoreError && error.outcome === 'unknown');
+  await assert.rejects(alone, (error) => error instanceof StoreError && error.outcome === 'not-applied');
   await cluster.client('n2', patient).put('b', '1', { mode: 'strict' });
   await cluster.heal();
   await cluster.untilLevel();

@@ -155,7 +155,8 @@ async function link(request: {
       other: { name: other.name, ...other.offer },
     };
     await requestLink(side, body).catch(explainFence);
-    if (isEmpty && side.record.regions === undefined) await waitUntilJoined(side);
+    const isListed = other.record.regions?.others.some(({ name }) => name === side.name) === true;
+    if (isEmpty && !isListed) await waitUntilJoined(side);
     if (!rebuild) continue;
     explainFence = (error) => {
       const removal = side.formatCommand('regions', 'remove', other.name, '--accept-loss');

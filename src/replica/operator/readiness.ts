@@ -10,6 +10,7 @@ import type { NodeConfig, NodeId } from '../../core/config.ts';
 import { countJointly } from '../../core/ring/quorum.ts';
 import { countMachines } from '../../core/ring/placement-machines.ts';
 import { getReplicaSet, type PlacementTable } from '../../core/ring/placement.ts';
+import { countRequiredIntact } from '../requests/coordinator/timestamp-tally.ts';
 import { atomicQuorum } from './atomic-availability.ts';
 
 export interface Readiness {
@@ -49,12 +50,15 @@ export function computeReadiness(options: ReadinessOptions): Readiness {
     config.quorum.n,
     config.quorum.n,
   ];
+  let canQueryTimestamps = true;
   for (let partition = 0; partition < placement.partitions; partition++) {
     const replicas = getReplicaSet(placement, partition);
     const authoritativeReplicas = replicas.before.filter(
       (replicaId) => isUp(replicaId) && isAuthoritative(replicaId, partition),
     );
     authoritativeCountMin = Math.min(authoritativeCountMin, authoritativeReplicas.length);
+    canQueryTimestamps &&=
+      authoritativeReplicas.length >= countRequiredIntact(config.quorum) || replicas.before.every(isUp);
     liveReplicasMin = Math.min(liveReplicasMin, countJointly(replicas, isUp));
     writableReplicasMin = Math.min(
       writableReplicasMin,
@@ -70,7 +74,11 @@ export function computeReadiness(options: ReadinessOptions): Readiness {
   const liveCount = countCopies(liveMembers, liveReplicasMin);
   const canRead = refusal === undefined && authoritativeCountMin >= r;
   const canWrite =
-    refusal === undefined && writeRefusal === undefined && unreachableHome === undefined && replicas >= w;
+    refusal === undefined &&
+    writeRefusal === undefined &&
+    unreachableHome === undefined &&
+    replicas >= w &&
+    (isSloppy || canQueryTimestamps);
   const reasons = [refusal, writeRefusal].filter((reason) => reason !== undefined);
   const downMembers = memberIds.filter((id) => !liveMembers.includes(id));
   if (downMembers.length > 0) reasons.push(`down: ${downMembers.join(', ')}`);

@@ -101,7 +101,7 @@ function describeForeignData(peer: NodeId, clusterId: string): string {
 function describeMissedRestore(peer: NodeId, clusterId: string): string {
   return (
     `this cluster was restored as a whole, but ${peer} still belongs to cluster ${clusterId}, and its data would undo the restore. ` +
-    `Restore ${peer} from the same backup, or start it with an empty data directory. To join ${peer}'s cluster instead, restore ` +
+    `Stop all nodes that missed the restore. Then restore each from the same backup, or start it with an empty data directory. To join ${peer}'s cluster instead, restore ` +
     'this node again without --whole-cluster'
   );
 }

@@ -215,6 +215,7 @@ test('with three copies, a rebuild stops writes only while another replica is do
     kill(harness.machine(3));
     const outcome = await harness.node(2).put({ key, value: someValue });
     assert.match(outcome.kind === 'refused' ? outcome.message : '', /no answer from n3; n2 may have lost/);
+    assert.equal(harness.node(2).readiness().write, false);
   }));
 
 test('a causal context does not lift a write above the saved clock bound (B1)', () =>
@@ -238,4 +239,31 @@ test('writes that wait for their query survive a change of placement, in their o
     await rebalance;
     assert.deepEqual(new Set((await Promise.all(writes)).map(({ kind }) => kind)), new Set(['stored']));
     assert.equal(readText(await node(2).get({ key })), '299');
+  }));
+
+test('a query that waits for a frozen replica asks another one that has come back, and so holds up no later write', () =>
+  withSimCluster({}, async (harness) => {
+    const { cluster, machine, node, world } = harness;
+    kill(machine(2));
+    await world.sleep(second);
+    machine(3).scope?.pause();
+    const patient = node(1).put({ key, value: someValue, timeoutMs: 30_000 });
+    assert.ok(await cluster.startAll(second, [machine(2)]));
+    const tookMs = await harness.timeMs(async () => {
+      assert.equal((await node(1).put({ key: keyOf(1), value: someValue })).kind, 'stored');
+      assert.equal((await patient).kind, 'stored');
+    });
+    assert.ok(tookMs < 500, `${tookMs} ms`);
+  }));
+
+test('writes that overlap take two round trips each, however many there are', () =>
+  withSimCluster({}, async (harness) => {
+    await harness.node(1).put({ key, value: someValue });
+    harness.slowDown(1, 40);
+    const durationsMs = [];
+    for (let index = 0; index < 200; index++) {
+      durationsMs.push(harness.timeMs(() => harness.node(1).put({ key: keyOf(index), value: someValue })));
+      await harness.world.sleep(500);
+    }
+    assert.ok(Math.max(...(await Promise.all(durationsMs))) < 115);
   }));

@@ -5,12 +5,13 @@
  *
  * Nothing is stored before the write has its timestamp, so a failed query has changed nothing.
  *
- * Writes with the same replicas share a queue, which they leave in the order of their arrival. A queue has one query in flight. The writes
- * that arrive meanwhile share the next one, as in a group commit, and it leaves in the same packet as the writes before them.
+ * The writes of one event-loop tick that have the same replicas share a query. Queries with the same replicas form a queue, so that their
+ * writes leave in the order of their arrival.
  */
 
+import type { NodeId } from '../../../core/config.ts';
 import { modeOf } from '../../../core/consensus/key-mode.ts';
-import { limits } from '../../../core/limits.ts';
+import { assert } from '../../../core/errors.ts';
 import { Fingerprints } from '../../../core/record/fingerprint.ts';
 import type { ReplicaSet } from '../../../core/ring/quorum.ts';
 import type { CancelTimer } from '../../../ports/clock.ts';
@@ -19,7 +20,7 @@ import { findDropCause, recordDrop } from '../admission/departed-clients.ts';
 import type { WriteRequest } from '../api/client-request.ts';
 import { clientGoneRefusal, stalledNodeRefusal, type Refusal } from '../api/write-validation.ts';
 import { ReadFanOut } from './read-fan-out.ts';
-import { RequestRoutes } from './request-routes.ts';
+import { RequestRoutes, RouteBatches } from './request-routes.ts';
 import { TimestampTally } from './timestamp-tally.ts';
 
 /** Writes that were admitted together. Each is passed to either `proceed` or `refuse`. */
@@ -45,20 +46,15 @@ interface QueuedWrite {
   isRefused: boolean;
 }
 
-interface Queue {
-  readonly replicaSet: ReplicaSet;
-  /** The writes that wait for the next query. */
-  waiting: QueuedWrite[];
-  query: Query | undefined;
-}
-
 interface Query {
+  readonly replicaSet: ReplicaSet;
   readonly writes: readonly QueuedWrite[];
   /** For each write, its W; 0 if it needs no answer. */
   readonly quorums: readonly number[];
   readonly tally: TimestampTally;
   readonly wave: Wave;
-  fanOut?: ReadFanOut;
+  /** Stops asking replicas. */
+  cancel?: () => void;
   hasEnded: boolean;
 }
 
@@ -68,7 +64,6 @@ interface Query {
  */
 interface Wave {
   pendingCount: number;
-  readonly endedQueues: Queue[];
   cancelTimer?: CancelTimer;
 }
 
@@ -76,14 +71,13 @@ export class TimestampQueries {
   #nodeContext: NodeContext;
   #routes: RequestRoutes;
   readonly #needsConsensus: (write: WriteRequest) => boolean;
-  readonly #queues = new Map<ReplicaSet, Queue>();
-  /** The queues whose query has ended, or that have none yet. */
-  readonly #dueQueues = new Set<Queue>();
+  /** The queries that have not been released, oldest first. No queue is empty. */
+  readonly #queues = new Map<ReplicaSet, Query[]>();
   /** Fires no later than the earliest deadline of a queued write. */
   #expiryTimer: { readonly dueAtMs: number; readonly cancel: CancelTimer } | undefined;
   #arrivedCount = 0;
-  #isAdvancing = false;
-  #isAdvanceScheduled = false;
+  #isReleasing = false;
+  #isReleaseScheduled = false;
   #isStopping = false;
 
   /** `needsConsensus` tells whether a write would go straight to a Paxos round, if it were sent now. */
@@ -101,37 +95,35 @@ export class TimestampQueries {
       (options?.quorumMode ?? config.quorumMode) === 'sloppy';
     if (writes.every(isSloppy)) return admitted.proceed(writes, waitedMs);
     const queuedAtMs = clock.monotonicNow();
+    const queued: QueuedWrite[] = [];
     for (const write of writes) {
       if (isSloppy(write)) continue;
-      const deadlineMs = queuedAtMs - waitedMs + this.#timeoutOf(write);
-      this.#enqueue({
+      const [position, deadlineMs] = [this.#arrivedCount++, queuedAtMs - waitedMs + this.#timeoutOf(write)];
+      queued.push({
         write,
         admitted,
-        position: this.#arrivedCount++,
+        position,
         queuedAtMs,
         deadlineMs,
         isBehindVersion: false,
         isRefused: false,
       });
     }
-    if (writes.some(isSloppy)) admitted.proceed(writes.filter(isSloppy), waitedMs);
-    this.#advance();
+    this.#startWave(queued);
+    if (queued.length < writes.length) admitted.proceed(writes.filter(isSloppy), waitedMs);
   }
 
   /** Repeats the queries on the new replicas. The caller must already have cancelled their RPCs. */
   switchEpoch(nodeContext: NodeContext): void {
-    const queues = [...this.#queues.values()];
+    const queries = [...this.#queues.values()].flat();
     this.#queues.clear();
-    this.#dueQueues.clear();
     this.#nodeContext = nodeContext;
     this.#routes = new RequestRoutes(nodeContext);
-    for (const { query, waiting } of queues) {
-      query?.fanOut?.abandon();
-      query?.wave.cancelTimer?.();
-      for (const queued of [...(query?.writes ?? []), ...waiting])
-        if (!queued.isRefused) this.#enqueue(queued);
+    for (const { cancel, wave } of queries) {
+      cancel?.();
+      wave.cancelTimer?.();
     }
-    this.#scheduleAdvance();
+    this.#startWave(queries.flatMap(({ writes }) => writes.filter(({ isRefused }) => !isRefused)));
   }
 
   /** From now on, no write waits for a new placement. */
@@ -139,16 +131,104 @@ export class TimestampQueries {
     this.#isStopping = true;
   }
 
-  #enqueue(queued: QueuedWrite): void {
-    const replicaSet = this.#routes.replicaSetOf(queued.write.token);
-    let queue = this.#queues.get(replicaSet);
-    if (queue === undefined) {
-      queue = { replicaSet, waiting: [], query: undefined };
-      this.#queues.set(replicaSet, queue);
-      this.#dueQueues.add(queue);
-    }
-    queue.waiting.push(queued);
-    this.#watchDeadline(queued.deadlineMs);
+  #startWave(writes: readonly QueuedWrite[]): void {
+    const { rpc, clock, config } = this.#nodeContext;
+    // The extra count keeps the wave from ending before all its queries have started.
+    const wave: Wave = { pendingCount: 1 };
+    let queryCount = 0;
+    const batches = new RouteBatches<ReplicaSet, QueuedWrite>((replicaSet, batch) => {
+      queryCount++;
+      this.#start(replicaSet, batch, wave);
+    });
+    this.#routes.refresh();
+    rpc.batch(() => {
+      for (const queued of writes) {
+        batches.add(this.#routes.replicaSetOf(queued.write.token), queued, 0);
+        this.#watchDeadline(queued.deadlineMs);
+      }
+      batches.finish();
+    });
+    if (--wave.pendingCount === 0) return this.#release();
+    if (queryCount === 1) return;
+    wave.cancelTimer = clock.startTimer(config.timing.hedgeAfterMs, () => {
+      wave.pendingCount = 0;
+      this.#scheduleRelease();
+    });
+  }
+
+  #start(replicaSet: ReplicaSet, writes: readonly QueuedWrite[], wave: Wave): void {
+    const queue = this.#queues.get(replicaSet);
+    // A round orders its write by itself. But if the write has to wait anyway, its key may leave consensus meanwhile.
+    const isNeeded =
+      queue !== undefined ||
+      writes.some(({ write }) => this.#quorumOf(write) > 0 && !this.#needsConsensus(write));
+    const quorums = writes.map(({ write }) => (isNeeded ? this.#quorumOf(write) : 0));
+    const tally = new TimestampTally(this.#nodeContext.config.quorum, replicaSet.before);
+    const query: Query = { replicaSet, writes, quorums, tally, wave, hasEnded: false };
+    if (queue?.push(query) === undefined) this.#queues.set(replicaSet, [query]);
+    wave.pendingCount++;
+    if (countMissing(query) === 0) this.#end(query);
+    else this.#ask(query);
+  }
+
+  /** Asks as many replicas as the tally lacks, until it is satisfied or none is left. */
+  #ask(query: Query): void {
+    const { rpc, clock, config, isUp } = this.#nodeContext;
+    const { before: replicaIds } = query.replicaSet;
+    const keys = query.writes.map(({ write }) => write);
+    assert(keys[0] !== undefined, 'a query must have a write');
+    const nodes = this.#routes
+      .nextOrder(this.#routes.routeOf(keys[0].token))
+      .filter((id) => replicaIds.includes(id));
+    let failedIds: readonly NodeId[] =
+      nodes.length < replicaIds.length ? replicaIds.filter((id) => !nodes.includes(id)) : [];
+    let pendingCount = 0;
+    let cancelRetry: CancelTimer | undefined;
+    // All later writes wait for this query, so it must not wait for a silent replica once another has come back.
+    const retryFailed = (): void => {
+      const returnedIds = failedIds.filter(isUp);
+      failedIds = failedIds.filter((id) => !returnedIds.includes(id));
+      cancelRetry = undefined;
+      for (const id of returnedIds) fanOut.allowAnotherQuery(id);
+      pendingCount -= returnedIds.length;
+      askForMissing();
+    };
+    const askForMissing = (): void => {
+      if (query.hasEnded) return;
+      const missingCount = countMissing(query);
+      const awaitsPlacement = !this.#isStopping && (rpc.isStopped || rpc.isEpochStale);
+      if (missingCount === 0 || (fanOut.isExhausted && !awaitsPlacement)) return this.#end(query);
+      if (failedIds.length > 0) cancelRetry ??= clock.startTimer(config.timing.hedgeAfterMs, retryFailed);
+      if (pendingCount >= missingCount) return;
+      pendingCount++;
+      fanOut.queryNext();
+      askForMissing();
+    };
+    const fanOut = new ReadFanOut(
+      withSpan(this.#nodeContext, keys.find(({ span }) => span !== undefined)?.span),
+      {
+        keys,
+        nodes,
+        queriesQuorumOnly: true,
+        deadlineMs: query.writes.reduce((latestMs, { deadlineMs }) => Math.max(latestMs, deadlineMs), 0),
+        nextKind: () => 'fingerprints',
+        onReply: (from, reply) => {
+          pendingCount--;
+          if (reply instanceof Fingerprints) {
+            this.#observe(query.writes, reply);
+            query.tally.add(from, reply);
+          } else failedIds = [...failedIds, from];
+          askForMissing();
+        },
+        onDeadline: () => this.#end(query),
+      },
+    );
+    query.cancel = () => {
+      fanOut.abandon();
+      cancelRetry?.();
+    };
+    fanOut.start(0, 'fingerprints');
+    askForMissing();
   }
 
   #watchDeadline(dueAtMs: number): void {
@@ -164,137 +244,63 @@ export class TimestampQueries {
     const nowMs = Math.max(dueAtMs, this.#nodeContext.clock.monotonicNow());
     const expired: (readonly [QueuedWrite, Refusal])[] = [];
     this.#expiryTimer = undefined;
-    for (const { query, waiting } of this.#queues.values()) {
-      for (const [index, queued] of [...(query?.writes ?? []), ...waiting].entries()) {
-        if (queued.isRefused) continue;
-        if (queued.deadlineMs > nowMs) this.#watchDeadline(queued.deadlineMs);
-        else expired.push([queued, this.#describeTimeout(query, index, queued.write)]);
+    for (const queue of this.#queues.values()) {
+      for (const query of queue) {
+        for (const [index, queued] of query.writes.entries()) {
+          if (queued.isRefused) continue;
+          if (queued.deadlineMs > nowMs) this.#watchDeadline(queued.deadlineMs);
+          else expired.push([queued, this.#describeTimeout(query, index, queued.write)]);
+        }
       }
     }
     for (const [queued, refusal] of expired) refuse(queued, refusal);
   }
 
-  /** A write that still waits for its own query is held up by the same replicas as the first write of the running one. */
-  #describeTimeout(query: Query | undefined, position: number, write: WriteRequest): Refusal {
-    const index = position < (query?.writes.length ?? 0) ? position : 0;
-    return query !== undefined && query.tally.countMissing(index, query.quorums[index] ?? 0) > 0
-      ? query.tally.describeFailure(index, this.#timeoutOf(write))
+  #describeTimeout({ tally, quorums }: Query, index: number, write: WriteRequest): Refusal {
+    return tally.countMissing(index, quorums[index] ?? 0) > 0
+      ? tally.describeFailure(index, this.#timeoutOf(write))
       : stalledNodeRefusal;
   }
 
-  #end(queue: Queue, query: Query): void {
+  #end(query: Query): void {
     if (query.hasEnded) return;
     query.hasEnded = true;
-    query.fanOut?.abandon();
-    query.wave.endedQueues.push(queue);
-    if (--query.wave.pendingCount <= 0) this.#endWave(query.wave);
-  }
-
-  #endWave(wave: Wave): void {
-    wave.pendingCount = 0;
-    wave.cancelTimer?.();
-    for (const queue of wave.endedQueues.splice(0)) this.#dueQueues.add(queue);
-    if (!this.#isAdvancing) this.#scheduleAdvance();
+    query.cancel?.();
+    if (--query.wave.pendingCount > 0) return;
+    query.wave.cancelTimer?.();
+    this.#scheduleRelease();
   }
 
   /** The writes whose answers arrive in one event-loop tick share their messages. */
-  #scheduleAdvance(): void {
-    if (this.#isAdvanceScheduled || this.#dueQueues.size === 0) return;
-    this.#isAdvanceScheduled = true;
+  #scheduleRelease(): void {
+    if (this.#isReleaseScheduled) return;
+    this.#isReleaseScheduled = true;
     this.#nodeContext.clock.setImmediate(() => {
-      this.#isAdvanceScheduled = false;
-      this.#nodeContext.rpc.flushAfter(() => this.#advance());
+      this.#isReleaseScheduled = false;
+      this.#nodeContext.rpc.flushAfter(() => this.#release());
     });
   }
 
-  /** Releases the writes of the queries that have ended, and starts the next queries. An outcome's callback may add writes meanwhile. */
-  #advance(): void {
-    if (this.#isAdvancing || this.#dueQueues.size === 0) return;
-    this.#routes.refresh();
-    this.#nodeContext.rpc.batch(() => {
-      this.#isAdvancing = true;
-      try {
-        while (this.#dueQueues.size > 0) {
-          const queues = [...this.#dueQueues];
-          this.#dueQueues.clear();
-          this.#release(queues);
-          this.#startWave(queues);
-        }
-      } finally {
-        this.#isAdvancing = false;
-      }
-    });
-    if (this.#queues.size > 0) return;
-    this.#expiryTimer?.cancel();
-    this.#expiryTimer = undefined;
-  }
-
-  #startWave(queues: readonly Queue[]): void {
-    const { clock, config } = this.#nodeContext;
-    // The extra count keeps the wave from ending before all its queries have started.
-    const wave: Wave = { pendingCount: 1, endedQueues: [] };
-    for (const queue of queues) {
-      queue.query = undefined;
-      queue.waiting = queue.waiting.filter(({ isRefused }) => !isRefused);
-      if (queue.waiting.length > 0) this.#start(queue, wave);
-      else this.#queues.delete(queue.replicaSet);
+  /** Releases the queries that have ended and are first in their queues. */
+  #release(): void {
+    // An outcome's callback may add writes, which must not pass those that are being released.
+    if (this.#isReleasing) return this.#scheduleRelease();
+    const due: Query[] = [];
+    for (const [replicaSet, queue] of this.#queues) {
+      const firstWaiting = queue.findIndex(({ hasEnded, wave }) => !hasEnded || wave.pendingCount > 0);
+      due.push(...queue.splice(0, firstWaiting < 0 ? queue.length : firstWaiting));
+      if (queue.length === 0) this.#queues.delete(replicaSet);
     }
-    if (--wave.pendingCount === 0) this.#endWave(wave);
-    else if (queues.length > 1)
-      wave.cancelTimer = clock.startTimer(config.timing.hedgeAfterMs, () => this.#endWave(wave));
-  }
-
-  #start(queue: Queue, wave: Wave): void {
-    const { config, rpc } = this.#nodeContext;
-    const queued = queue.waiting.splice(0, limits.keysPerMessageMax);
-    const writes = queued.map(({ write }) => write);
-    // A round orders its write by itself. But if the write has to wait for an answer anyway, its key may leave consensus meanwhile.
-    const isNeeded = writes.some((write) => this.#quorumOf(write) > 0 && !this.#needsConsensus(write));
-    const quorums = writes.map((write) => (isNeeded ? this.#quorumOf(write) : 0));
-    const { before: replicaIds } = queue.replicaSet;
-    const tally = new TimestampTally(config.quorum, replicaIds);
-    const query: Query = (queue.query = { writes: queued, quorums, tally, wave, hasEnded: false });
-    wave.pendingCount++;
-    const [firstWrite] = writes;
-    if (!isNeeded || firstWrite === undefined) return this.#end(queue, query);
-
-    let pendingCount = 0;
-    const askForMissing = (): void => {
-      const missingCount = quorums.reduce(
-        (most, w, index) => Math.max(most, tally.countMissing(index, w)),
-        0,
-      );
-      if (missingCount === 0) return this.#end(queue, query);
-      if (fanOut.isExhausted) {
-        const awaitsPlacement = !this.#isStopping && (rpc.isStopped || rpc.isEpochStale);
-        if (!awaitsPlacement) this.#end(queue, query);
-      } else if (pendingCount < missingCount) {
-        pendingCount++;
-        fanOut.queryNext();
-        if (!query.hasEnded) askForMissing();
-      }
-    };
-    const span = writes.find((write) => write.span !== undefined)?.span;
-    const fanOut = (query.fanOut = new ReadFanOut(withSpan(this.#nodeContext, span), {
-      keys: writes,
-      nodes: this.#routes
-        .nextOrder(this.#routes.routeOf(firstWrite.token))
-        .filter((id) => replicaIds.includes(id)),
-      queriesQuorumOnly: true,
-      deadlineMs: queued.reduce((latestMs, { deadlineMs }) => Math.max(latestMs, deadlineMs), 0),
-      nextKind: () => 'fingerprints',
-      onReply: (from, reply) => {
-        pendingCount--;
-        if (reply instanceof Fingerprints) {
-          this.#observe(queued, reply);
-          tally.add(from, reply);
-        }
-        askForMissing();
-      },
-      onDeadline: () => this.#end(queue, query),
-    }));
-    fanOut.start(0, 'fingerprints');
-    askForMissing();
+    if (this.#queues.size === 0) {
+      this.#expiryTimer?.cancel();
+      this.#expiryTimer = undefined;
+    }
+    this.#isReleasing = true;
+    try {
+      this.#nodeContext.rpc.batch(() => this.#sendOrRefuse(due));
+    } finally {
+      this.#isReleasing = false;
+    }
   }
 
   #observe(writes: readonly QueuedWrite[], fingerprints: Fingerprints): void {
@@ -304,19 +310,19 @@ export class TimestampQueries {
       queued.isBehindVersion ||= !nodeClock.observe(fingerprints.timeAt(index));
   }
 
-  /** Sends or refuses the writes of the queues' queries, in the order of their arrival. */
-  #release(queues: readonly Queue[]): void {
+  /** The writes leave in the order of their arrival. */
+  #sendOrRefuse(queries: readonly Query[]): void {
     const nowMs = this.#nodeContext.clock.monotonicNow();
     const ready: QueuedWrite[] = [];
-    for (const { query } of queues) {
-      query?.writes.forEach((queued, index) => {
+    for (const query of queries) {
+      query.writes.forEach((queued, index) => {
         if (queued.isRefused) return;
         const refusal = this.#findRefusal(query, queued, { index, nowMs });
         if (refusal === undefined) ready.push(queued);
         else refuse(queued, refusal);
       });
     }
-    if (queues.length > 1) ready.sort((left, right) => left.position - right.position);
+    if (queries.length > 1) ready.sort((left, right) => left.position - right.position);
     let first: QueuedWrite | undefined;
     let writes: WriteRequest[] = [];
     const proceed = (): void => first?.admitted.proceed(writes, nowMs - startOf(first));
@@ -366,6 +372,11 @@ export class TimestampQueries {
 
 /** The writes of several ticks leave as one batch, which has the timeout of the first. This is how much earlier a write may then time out. */
 const sharedBatchSpanMsMax = 10;
+
+/** How many more replicas must answer, at the least. */
+function countMissing({ quorums, tally }: Query): number {
+  return quorums.reduce((most, w, index) => Math.max(most, tally.countMissing(index, w)), 0);
+}
 
 function canShareBatch(first: QueuedWrite, next: QueuedWrite): boolean {
   if (first.admitted === next.admitted) return true;

@@ -29,15 +29,14 @@ export class TimestampTally {
 
   /** How many more replicas must answer, at the least, for the key at `index`. `w` is the write's own quorum, which the query never exceeds. */
   countMissing(index: number, w: number): number {
-    const { n, r, w: configuredW } = this.#quorum;
     const answerCount = this.#answers.length;
     // Once all have answered, no version is left to find.
     if (answerCount === this.#replicaIds.length) return 0;
     let intactCount = 0;
     for (const { fingerprints } of this.#answers) if (fingerprints.isAuthoritative(index)) intactCount++;
     // As for a read, R answers prove that the placement is current.
-    const missingAnswers = Math.min(w, r) - answerCount;
-    const missingIntact = Math.min(w, n - Math.min(r, configuredW) + 1) - intactCount;
+    const missingAnswers = Math.min(w, this.#quorum.r) - answerCount;
+    const missingIntact = countRequiredIntact(this.#quorum, w) - intactCount;
     return Math.max(0, missingAnswers, missingIntact);
   }
 
@@ -65,4 +64,9 @@ export class TimestampTally {
         'nothing was changed. Try again when more nodes are up.',
     };
   }
+}
+
+/** How many intact replicas must answer the query of a write with the quorum `w`, unless all replicas do. */
+export function countRequiredIntact(quorum: QuorumSettings, w = quorum.w): number {
+  return Math.min(w, quorum.n - Math.min(quorum.r, quorum.w) + 1);
 }
