@@ -17,12 +17,19 @@ const sandboxes = new Map([
     'three-nodes',
     {
       name: 'Three nodes, no lesson',
-      text: '# write something, then break something\n\ncluster 3 n=3 r=2 w=2',
+      text: '# write something, then break something\n\ncluster 3 n=3 r=2 w=2 strict',
     },
   ],
   [
     'five-nodes',
-    { name: 'Five nodes, no lesson', text: '# three of them own each key\n\ncluster 5 n=3 r=2 w=2' },
+    { name: 'Five nodes, no lesson', text: '# three of them own each key\n\ncluster 5 n=3 r=2 w=2 strict' },
+  ],
+  [
+    'five-sloppy-nodes',
+    {
+      name: 'Five nodes, sloppy quorums',
+      text: '# fallback nodes stand in for owners that are down\n\ncluster 5 n=3 r=2 w=2',
+    },
   ],
 ]);
 
@@ -42,9 +49,10 @@ for (const [story, name] of lessons) {
 for (const [story, { name }] of sandboxes) lesson.append(html('option', { value: story }, name));
 byId('console', HTMLAnchorElement).hidden = !location.pathname.endsWith('/ui/playground/');
 
-lesson.addEventListener('change', () => void startRun({ seed: run.seed, story: lesson.value }));
+lesson.addEventListener('change', () => changeRun({ seed: run.seed, story: lesson.value }));
 seed.addEventListener('change', () => {
-  if (seed.reportValidity()) void startRun({ ...run, seed: Number(seed.value) });
+  const { traceHash: _ofOtherSeed, ...rest } = run;
+  if (seed.reportValidity()) changeRun({ ...rest, seed: Number(seed.value) });
 });
 byId('choice', HTMLFormElement).addEventListener('submit', (event) => event.preventDefault());
 onClick('play', () => player?.toggle());
@@ -79,6 +87,15 @@ async function open() {
       true,
     );
   }
+}
+
+/**
+ * Starts a run that the user has chosen. A link in the address bar would now describe another run.
+ * @param {SharedRun} target
+ */
+function changeRun(target) {
+  history.replaceState(null, '', target.story === undefined ? location.pathname : formatRunLink(target));
+  void startRun(target);
 }
 
 /** @param {SharedRun} target */

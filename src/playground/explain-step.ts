@@ -9,7 +9,10 @@ const explainers: Readonly<Record<string, Explainer>> = {
     const [n, r, w] = ['n', 'r', 'w'].map((letter) => namedArgument(letter, rest));
     return (
       `${nodes} nodes start. Each key lives on ${n === nodes ? 'all' : n} of them. ` +
-      `A write waits for ${w} of them, and a read for ${r}.${rest.includes('strict') ? ' Fallback nodes do not count.' : ''}`
+      `A write waits for ${w} of them, and a read for ${r}. ` +
+      (rest.includes('strict')
+        ? 'The quorums are strict: fallback nodes do not count, and a write first asks for the latest timestamp.'
+        : 'The quorums are sloppy: fallback nodes count, and the latest timestamp wins.')
     );
   },
   region: ([name]) =>
@@ -94,11 +97,13 @@ export function explainStep(command: string): string {
 /** Explains a step's output; empty if it needs no explanation. */
 export function explainOutput(command: string, [output, ...rest]: readonly string[]): string {
   if (output === undefined || /^(?:refused|no answer)\b/.test(output)) return '';
-  const [name = ''] = splitArgs(command);
+  const [name = '', ...args] = splitArgs(command);
   const [, replyCount, requiredCount] = /: (\d+) of (\d+) /.exec(output) ?? [];
   if (name === 'put' || name === 'delete') {
+    if (output === 'stored' && namedArgument('w', args.slice(name === 'put' ? 3 : 2)) === '1')
+      return 'One node has the write on disk, as the client has asked. A read may miss the write, and a write through another node may replace it unseen.';
     if (output === 'stored') return 'Enough nodes have the write on disk, so the client can rely on it.';
-    if (output.startsWith('unknown'))
+    if (output.startsWith('unknown') && replyCount !== undefined)
       return `Only ${replyCount} of ${requiredCount} nodes confirmed the write. The write may or may not survive, so the client is told that the outcome is unknown.`;
   }
   if (

@@ -29,6 +29,9 @@ test('an explanation says what the answer means for the client', () => {
     'A client asks n1 to write “two apples” under “cart/1”, and waits for 1 copy on disk.',
   );
   assert.match(explainOutput('put n1 a b', ['stored']), /can rely on it/);
+  assert.doesNotMatch(explainOutput('put n1 a b w=1', ['stored']), /rely/);
+  assert.match(explainStep('cluster 5 n=3 r=2 w=2 strict'), /are strict/);
+  assert.match(explainStep('cluster 5 n=3 r=2 w=2'), /are sloppy/);
   assert.match(
     explainOutput('put n1 a b', ['unknown, QUORUM_NOT_MET: 1 of 2 acknowledged']),
     /Only 1 of 2 nodes confirmed the write/,

@@ -5,6 +5,7 @@
 export const lessons: ReadonlyMap<string, string> = new Map([
   ['write-and-read', 'Quorums'],
   ['owner-down', 'Hinted handoff'],
+  ['read-repair', 'Read repair'],
   ['partition', 'Network partition'],
   ['delete', 'Tombstones'],
   ['two-buyers', 'Two buyers, one apple'],

@@ -139,6 +139,18 @@ describe('the playground', { skip: withoutBrowser() }, () => {
     assert.equal(await hash(), await terminalHash('#seed=7&story=partition'));
   });
 
+  test('a lesson teaches read repair, and a link never outlasts its run', async () => {
+    await begin('#seed=7&steps=cluster+3+n=3+r=2+w=2;put+n1+a+b&hash=0123456789abcdef');
+    await page.locator('#seed').fill('8');
+    await page.locator('#seed').blur();
+    await page.waitForURL(/playground\/$/);
+    await press('Play');
+    await says('That was the lesson.');
+    await page.locator('#lesson').selectOption('read-repair');
+    await page.waitForURL(/#seed=8&story=read-repair$/);
+    await page.locator('#title', { hasText: 'Read repair' }).waitFor();
+  });
+
   test('nodes are killed and the network is split by mouse', async () => {
     await begin('#story=three-nodes');
     await page.getByRole('button', { name: 'Kill n3' }).waitFor();
@@ -163,7 +175,7 @@ describe('the playground', { skip: withoutBrowser() }, () => {
     await page.mouse.click(x + width / 2, top + height / 2);
     await page.getByRole('button', { name: 'Start n3' }).waitFor();
     const steps = (await stepsTaken()).filter((step) => !step.startsWith('sleep'));
-    assert.deepEqual(steps, ['cluster 3 n=3 r=2 w=2', 'partition n1 | n2 n3', 'kill n3']);
+    assert.deepEqual(steps, ['cluster 3 n=3 r=2 w=2 strict', 'partition n1 | n2 n3', 'kill n3']);
   });
 
   test('the same works by keyboard, and a shared link reproduces the run', async () => {
