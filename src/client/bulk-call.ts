@@ -14,7 +14,6 @@ import { concurrencyMax, mapSettled, settle, type KeyOutcome } from './bulk.ts';
 import type { ClientRequest, ClientResponse, ClientSession } from './failover.ts';
 import { encodeKey } from './key-path.ts';
 import type { RoutedNode as Node } from './replica-routing.ts';
-import { warnOnce } from './warnings.ts';
 
 /** Fewer keys gain little, and single requests go straight to their replicas. */
 const keysMin = 8;
@@ -44,16 +43,15 @@ export function joinBatch(
   return collector?.(session, request);
 }
 
-/** Lists the keys of `getMany`. Warns if they are not a list. */
+/** Lists the keys of `getMany`. Throws a `TypeError` if they are not a list. */
 export function listReads<Key>(
   keys: Iterable<string | Uint8Array>,
   decodeKey: (key: string | Uint8Array) => Key,
 ): { readonly key: Key }[] {
   const items = Array.from(keys, (key) => ({ key: decodeKey(key) }));
   if (typeof keys === 'string' || (items.length === 0 && typeof keys[Symbol.iterator] !== 'function'))
-    warnOnce(
-      'getMany was not given a list of keys',
-      'pass an array, such as Object.keys(object) or await Array.fromAsync(db.keys())',
+    throw new TypeError(
+      'getMany needs a list of keys: pass an array, such as Object.keys(object) or await Array.fromAsync(db.keys())',
     );
   return items;
 }

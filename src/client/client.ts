@@ -85,7 +85,6 @@ import type { NewValues, Transaction, ValuesOrNone } from './transaction.ts';
 import { readForUpdate, retryOnConflict } from './optimistic-retry.ts';
 import { runTransaction, type TransactionCall } from './run-transaction.ts';
 import { explainRefusal, upperBound } from './upgrade-needed.ts';
-import { warnOnce } from './warnings.ts';
 import type { WatchTarget } from './watch-request.ts';
 import { watchKeys, type WatchDependencies } from './watch.ts';
 import { decodeValue, encodeValue, type Storable } from './value-encoding.ts';
@@ -643,7 +642,7 @@ export class Client<K extends Key = Key> {
   list<Value = unknown>(options: ListOptions): Promise<ListPage<Value, K>>;
   async list<Value>(options: ListOptions, ignored?: unknown): Promise<ListPage<Value, K>> {
     if (typeof ignored === 'object')
-      warnOnce('list ignores its second argument', 'pass all options beside prefix');
+      throw new TypeError('list has no second argument: pass all options beside prefix');
     checkOptions('list', options);
     return await listPage<Value, K>(this.#session, options, this.#decodeKey);
   }

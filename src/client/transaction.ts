@@ -19,7 +19,7 @@ import {
 import { encodeArgument, parseCommandName, type CommandArgument } from './redis-command.ts';
 import { namingKey } from './store-error.ts';
 import { encodeBase64, type Decoding, type Storable } from './value-encoding.ts';
-import { warnOfIgnoredOptions, warnOnce } from './warnings.ts';
+import { refuseForeignOptions } from './foreign-options.ts';
 
 /**
  * The transaction object that `transact` passes to the application. All its writes commit atomically, and only if none of its keys has
@@ -114,10 +114,10 @@ export class BufferedTransaction implements Transaction {
   }
 
   set<Value>(key: Key, value: Storable<Value>, options: SetOptions = {}): void {
-    this.#warnIfClosed('set');
+    this.#checkOpen('set');
     const encodedKey = encodeKey(key);
     const mergedOptions = { as: this.#decoding, readAs: this.#readDecodings.get(encodedKey), ...options };
-    warnOfIgnoredOptions('set', mergedOptions);
+    refuseForeignOptions('set', mergedOptions);
     const write = { kind: 'set', key, value, options: mergedOptions } as const;
     const read = this.#reads.get(encodedKey);
     try {
@@ -131,12 +131,12 @@ export class BufferedTransaction implements Transaction {
   }
 
   delete(key: Key): void {
-    this.#warnIfClosed('delete');
+    this.#checkOpen('delete');
     this.#writes.set(encodeKey(key), { kind: 'delete', key });
   }
 
   add(key: Key, by: number | bigint = 1, options: TransactionAddOptions = {}): void {
-    this.#warnIfClosed('add');
+    this.#checkOpen('add');
     const ttl = parseAddOptions(options);
     encodeKey(key); // Throws for an invalid key.
     if (typeof by !== 'bigint' && !Number.isSafeInteger(by))
@@ -146,7 +146,7 @@ export class BufferedTransaction implements Transaction {
   }
 
   command(...args: readonly CommandArgument[]): void {
-    this.#warnIfClosed('command');
+    this.#checkOpen('command');
     const key = findFirstKey(parseCommandName(args), args);
     this.#operations.push({ key, fields: { command: args.map(encodeArgument) } });
   }
@@ -259,10 +259,11 @@ export class BufferedTransaction implements Transaction {
     });
   }
 
-  #warnIfClosed(method: string): void {
+  #checkOpen(method: string): void {
     if (!this.#isClosed) return;
-    const advice = 'the write may miss the commit, so await all work inside the function';
-    warnOnce(`${method} was called after the transaction's function had returned`, advice);
+    throw new TypeError(
+      `${method} was called after the transaction's function had returned: await all work inside the function`,
+    );
   }
 }
 

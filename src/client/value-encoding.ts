@@ -1,7 +1,7 @@
 /** Encodes values as HTTP bodies: strings as `text/plain`, bytes unchanged, and everything else as JSON. */
 
 import { StoreError } from './store-error.ts';
-import { isNodeStream, warnOfLostContent } from './warnings.ts';
+import { isNodeStream, refuseLostContent } from './lost-content.ts';
 
 export type Decoding = 'json' | 'text' | 'bytes';
 
@@ -34,7 +34,7 @@ export type Storable<Value> = true extends IsUnserializable<Value> ? never : Val
 
 /**
  * Encodes a value, and chooses its content type. Throws a `TypeError` for a value that JSON cannot represent, such as a function, a `Map`,
- * `NaN`, a stream or a `Promise`. Warns if such a value is nested.
+ * `NaN`, a stream or a `Promise`. The same holds for such a value if it is nested.
  */
 export function encodeValue(value: unknown): EncodedValue {
   if (typeof value === 'string') return { body: value, contentType: 'text/plain; charset=utf-8' };
@@ -52,7 +52,7 @@ export function encodeValue(value: unknown): EncodedValue {
   const isUnserializable = (text === 'null' && value !== null) || (text === '{}' && kind !== 'Object');
   if (text === undefined || isUnserializable)
     throw new TypeError(`this value of type ${kind} cannot be stored as JSON`);
-  warnOfLostContent(value, text);
+  refuseLostContent(value, text);
   return { body: text, contentType: 'application/json' };
 }
 

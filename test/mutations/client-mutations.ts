@@ -251,4 +251,28 @@ export const clientMutations: readonly Mutation[] = [
     replace: '',
     tests: ['src/client/run-transaction.test.ts'],
   },
+  {
+    name: 'client-refuses-lost-content',
+    guarantee: 'a value whose nested Set would become {} is not stored',
+    file: 'src/client/value-encoding.ts',
+    find: '  refuseLostContent(value, text);\n',
+    replace: '',
+    tests: ['src/client/warnings.test.ts'],
+  },
+  {
+    name: 'client-refuses-foreign-options',
+    guarantee: 'a write does not ignore a condition such as nx',
+    file: 'src/client/options.ts',
+    find: '  refuseForeignOptions(method, options);\n',
+    replace: '',
+    tests: ['src/client/warnings.test.ts'],
+  },
+  {
+    name: 'client-refuses-late-writes',
+    guarantee: "a write after a transaction's function has returned is not silently dropped",
+    file: 'src/client/transaction.ts',
+    find: "this.#checkOpen('set');",
+    replace: '',
+    tests: ['src/client/warnings.test.ts'],
+  },
 ];
