@@ -17,6 +17,10 @@ x-health: &health # A machine that is busy may take its time to start the proces
   retries: 3
   start_period: 30s
 
+# The nodes have no users and no TLS. Only they are in this project's network, and their ports are published only on 127.0.0.1.
+x-trusted: &trusted
+  MINI_DYNAMO_TRUSTED_NETWORK: 'true'
+
 services:
   n1:
     <<: *node
@@ -24,7 +28,7 @@ services:
     hostname: n1
     command:
       ['serve', '--id', 'n1', '--config', 'nodes.docker.json', '--listen', ':9001', '--data-dir', '/data']
-    environment: { MINI_DYNAMO_SENTINEL_LISTEN: ':26379' }
+    environment: { MINI_DYNAMO_SENTINEL_LISTEN: ':26379', <<: *trusted }
     ports: ['127.0.0.1:9001:9001', '127.0.0.1:26379:26379']
     volumes: ['n1:/data']
     healthcheck:
@@ -36,7 +40,7 @@ services:
     hostname: n2
     command:
       ['serve', '--id', 'n2', '--config', 'nodes.docker.json', '--listen', ':9002', '--data-dir', '/data']
-    environment: { MINI_DYNAMO_SENTINEL_LISTEN: ':26380' }
+    environment: { MINI_DYNAMO_SENTINEL_LISTEN: ':26380', <<: *trusted }
     ports: ['127.0.0.1:9002:9002', '127.0.0.1:26380:26380']
     volumes: ['n2:/data']
     healthcheck:
@@ -48,7 +52,7 @@ services:
     hostname: n3
     command:
       ['serve', '--id', 'n3', '--config', 'nodes.docker.json', '--listen', ':9003', '--data-dir', '/data']
-    environment: { MINI_DYNAMO_SENTINEL_LISTEN: ':26381' }
+    environment: { MINI_DYNAMO_SENTINEL_LISTEN: ':26381', <<: *trusted }
     ports: ['127.0.0.1:9003:9003', '127.0.0.1:26381:26381']
     volumes: ['n3:/data']
     healthcheck:
@@ -73,7 +77,7 @@ services:
         '--data-dir',
         '/data',
       ]
-    environment: { MINI_DYNAMO_SENTINEL_LISTEN: ':26382' }
+    environment: { MINI_DYNAMO_SENTINEL_LISTEN: ':26382', <<: *trusted }
     ports: ['127.0.0.1:9004:9004', '127.0.0.1:26382:26382']
     volumes: ['n4:/data']
     healthcheck:

@@ -180,6 +180,13 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            # Without users and TLS, a node starts only if this is true: every pod that reaches it may then read and delete all data.
+            - { name: MINI_DYNAMO_TRUSTED_NETWORK, value: 'false' }
+            # A node without users checks host names. It knows the other forms of these names by their suffix.
+            - name: POD_NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            - name: MINI_DYNAMO_SERVICE_NAMES
+              value: mini-dynamo-clients.$(POD_NAMESPACE),mini-dynamo-redis.$(POD_NAMESPACE),mini-dynamo.$(POD_NAMESPACE),$(POD_NAME).mini-dynamo,$(POD_NAME).mini-dynamo.$(POD_NAMESPACE)
           # Pods beyond the founders join the cluster.
           command:
             - sh

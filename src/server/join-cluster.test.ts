@@ -41,7 +41,15 @@ async function setUp(t: TestContext, needs: Partial<JoinConfig> = {}): Promise<J
     folder,
     serve: (options) =>
       resolveServeSettings(
-        { id: 'n4', dataDir: folder, join: through, logFormat: 'text', logLevel: 'info', ...options },
+        {
+          id: 'n4',
+          dataDir: folder,
+          join: through,
+          logFormat: 'text',
+          logLevel: 'info',
+          isNetworkTrusted: true,
+          ...options,
+        },
         { listen: none, peerListen: none, cores: 4 },
       ),
   };

@@ -9,6 +9,7 @@ import { after, before, test } from 'node:test';
 
 import type { NodeId } from '../core/config.ts';
 import { createInitialRecord } from '../core/ring/cluster-record.ts';
+import { isNetworkTrusted } from './exposure-check.ts';
 import { writeJoinFile } from './join-cluster.ts';
 import { toClusterMember } from '../config/record-nodes.ts';
 import { expandWorkers } from '../config/worker-members.ts';
@@ -73,6 +74,7 @@ test('the command line wins over the file', async () => {
     dataDir: '/srv/n1',
     durability: { mode: 'always' },
     engine: 'classic-level',
+    isNetworkTrusted: true,
   });
   assert.deepEqual(settings.listen, { host: '', port: 9001 });
   assert.equal(settings.dataDirectory, '/srv/n1');
@@ -80,9 +82,47 @@ test('the command line wins over the file', async () => {
   assert.deepEqual(settings.warnings, [
     '--engine: the log is now the only storage engine, and classic-level data is converted automatically: ' +
       'remove this setting',
-    'no users are configured, so anyone who can reach :9001 can read, change and delete all data: ' +
-      'create a user with mini-dynamo user add',
   ]);
+});
+
+test('a node beyond loopback needs users for its clients and peerTls for its peers, or a trusted network', async () => {
+  const users = { ada: { token: `$sha256$${'A'.repeat(43)}`, admin: true } };
+  const peerTls = { ca: 'ca.crt', cert: 'n.crt', key: 'n.key' };
+  const [local, localPeer, open, openPeer] = [
+    '127.0.0.1:9001',
+    '127.0.0.1:9101',
+    '192.0.2.1:9001',
+    '192.0.2.1:9101',
+  ];
+  const [noUsers, noPeerTls] = [/No users .*192\.0\.2\.1/, /Without peerTls.*192\.0\.2\.1/];
+  const path = join(folder, 'exposed.json');
+  for (const [node, fields, refusal] of [
+    [{ addr: local }, {}, undefined],
+    [{ addr: open }, {}, noUsers],
+    [{ addr: open }, { peerTls }, noUsers],
+    [{ addr: open }, { users }, noPeerTls],
+    [{ addr: open }, { users, peerTls }, undefined],
+    [{ addr: open, peerAddr: localPeer }, { users }, undefined],
+    [{ addr: local, peerAddr: openPeer }, {}, noPeerTls],
+    [{ addr: local, peerAddr: openPeer }, { peerTls }, undefined],
+    [{ addr: open, peerAddr: localPeer, workers: 2 }, { peerTls }, noUsers],
+    // The address of a worker serves clients too.
+    [{ addr: local, peerAddr: openPeer, workers: 2 }, { peerTls }, noUsers],
+  ] as const) {
+    await writeFile(path, JSON.stringify({ nodes: [{ id: 'n1', ...node }], n: 1, r: 1, w: 1, ...fields }));
+    await settingsFor({ config: path, isNetworkTrusted: true });
+    if (refusal === undefined) await settingsFor({ config: path });
+    else await assert.rejects(settingsFor({ config: path }), refusal);
+  }
+});
+
+test('only a true value declares the network as trusted', () => {
+  assert.deepEqual(
+    ['true', '1', 'false', '0', 'no', '', undefined].map((value) =>
+      isNetworkTrusted({ MINI_DYNAMO_TRUSTED_NETWORK: value }),
+    ),
+    [true, true, false, false, false, false, false],
+  );
 });
 
 test('a node that joins needs a name', async () => {
@@ -112,6 +152,11 @@ test('a joined node contacts a member again only if its address has changed', as
   await assert.rejects(settingsFor({ ...given, peerListen: here(9203) }), /n3 can't join/);
   await assert.rejects(settingsFor({ ...given, listen: here(9004) }), /n3 can't join/);
   assert.equal(asked, 2);
+  await assert.rejects(
+    settingsFor({ ...given, addr: here(9004), listen: { host: '', port: 9004 } }),
+    /No users/,
+  );
+  assert.equal(asked, 2, 'an open node is refused before it joins');
   // The file says where it is for the others, wherever it listens itself.
   await settingsFor({ ...given, config, listen: here(9005) });
   assert.equal(asked, 2);
@@ -126,7 +171,7 @@ test('a node warns if other machines cannot reach its address', async () => {
     warnings.join(),
     /n3 advertises the loopback address 127\.0\.0\.1:9003, but n1 is at 10\.0\.0\.1:9001/,
   );
-  const others = (await settingsFor({ id: 'n1', config: path })).warnings.join();
+  const others = (await settingsFor({ isNetworkTrusted: true, id: 'n1', config: path })).warnings.join();
   assert.doesNotMatch(others, /advertises the loopback/);
 });
 
@@ -162,6 +207,7 @@ test('the workers of a standalone node share its address, and get free peer port
   assert.deepEqual(first.config.quorum, { n: 1, r: 1, w: 1 });
 
   const third = await settingsFor({
+    isNetworkTrusted: true,
     workers: 3,
     worker: 3,
     listen: { host: '', port: 8000 },

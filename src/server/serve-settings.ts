@@ -29,6 +29,7 @@ import {
   type Engine,
 } from '../config/cluster-settings.ts';
 import type { ClusterNode, WorkerIdentity } from '../config/cluster-node.ts';
+import { checkExposure, type ListenAddresses } from './exposure-check.ts';
 import { UsageFailure } from '../program/command-failure.ts';
 import type { LogFormat } from './log-observer.ts';
 import type { LogLevel } from '../ports/observer.ts';
@@ -52,6 +53,8 @@ export interface ServeOptions {
   readonly sentinelMasters?: readonly string[];
   /** False makes a node in a container report the same addresses to clients on the container's host as to other clients. */
   readonly addressRewrite?: boolean;
+  /** Lets other machines reach the node although it lacks users or `peerTls` (exposure-check.ts). */
+  readonly isNetworkTrusted?: boolean;
   readonly dataDir?: string;
   readonly durability?: Durability;
   readonly engine?: Engine;
@@ -75,18 +78,13 @@ export interface ServeOptions {
 }
 
 /** The settings of one node. The paths in `tls` and `peerTls` are resolved to this node's own certificate files. */
-export interface ServeSettings extends Omit<ClusterSettings, 'path' | 'config'> {
+export interface ServeSettings extends Omit<ClusterSettings, 'path' | 'config'>, ListenAddresses {
   readonly config: NodeConfig;
   readonly node: ClusterNode;
   /** The nodes listed in the nodes file; undefined if this node has no nodes file. */
   readonly listedNodes: readonly ClusterNode[] | undefined;
   /** The cluster record that this node received when it joined; undefined for founding members. */
   readonly joinRecord: ClusterRecord | undefined;
-  readonly listen: Address;
-  /** A separate address for peer connections; undefined if peers connect to `listen`. */
-  readonly peerListen: Address | undefined;
-  /** The client address that all workers of the node share; undefined for a single-process node. */
-  readonly sharedListen: Address | undefined;
   /** The Sentinel port, which all workers of the node share; undefined if the node has none. */
   readonly sentinel: SentinelSettings | undefined;
   /** Whether clients on the host of this node's container are told to use 127.0.0.1 instead of container names. */
@@ -219,6 +217,16 @@ async function joinIfNeeded(
       : listWorkers(file ?? { nodes: [] }, listedNode);
   const zone = options.zone ?? (listedNode?.zone === '' ? undefined : listedNode?.zone);
   const certificate = resolvePeerTls({ id: parseNodeId(id), worker: undefined }, file?.peerTls, options);
+  // A node that may not start must not become a member.
+  for (const node of joiningNodes) {
+    const protection = { hasUsers: file?.users !== undefined, hasPeerTls: certificate !== undefined };
+    const isNetworkTrusted = options.isNetworkTrusted === true;
+    checkExposure(
+      chooseListenAddresses(options, node),
+      { ...protection, isNetworkTrusted },
+      joiningNodes.slice(0, 1),
+    );
+  }
   return await joinCluster(joiningNodes, {
     seed: await chooseJoinSeed(seed, id, file),
     zone,
@@ -395,8 +403,14 @@ function mergeSettings(settings: ClusterSettings, options: ServeOptions, node: C
       `--peer-listen needs a "peerAddr" for ${node.id} in the nodes file, so that its peers know where to connect.`,
     );
   }
-  const listenAddresses =
-    worker === undefined ? singleProcessAddresses(options, node) : workerAddresses(options, node, worker);
+  const listenAddresses = chooseListenAddresses(options, node);
+  const peerTls = resolvePeerTls(node, settings.peerTls, options);
+  const protection = {
+    hasUsers: settings.users !== undefined,
+    hasPeerTls: peerTls !== undefined,
+    isNetworkTrusted: options.isNetworkTrusted === true,
+  };
+  checkExposure(listenAddresses, protection, listMainNodes(settings));
   const nodeDirectory = options.dataDir ?? join(defaultDataRoot, worker?.node ?? node.id);
   const { path, ...common } = settings;
   return {
@@ -414,7 +428,7 @@ function mergeSettings(settings: ClusterSettings, options: ServeOptions, node: C
     workerCount: listWorkers(settings, node).length,
     dataDirectory: workerDirectory(nodeDirectory, worker?.number ?? 1),
     durability: options.durability ?? settings.durability,
-    peerTls: resolvePeerTls(node, settings.peerTls, options),
+    peerTls,
     tls: settings.tls && resolveTlsPaths(settings.tls, node),
     nodesFile: path,
     fileSettings:
@@ -422,7 +436,6 @@ function mergeSettings(settings: ClusterSettings, options: ServeOptions, node: C
     warnings: [
       ...settings.warnings,
       ...engineWarnings(options.engine).map((warning) => `--engine: ${warning}`),
-      ...securityWarnings(listenAddresses, settings),
     ],
     isStandalone: path === undefined,
   };
@@ -439,7 +452,10 @@ function sentinelSettings(
     other?.port === listen.port &&
     (other.host === listen.host ||
       [other, listen].some((candidate) => toLocalAddress(candidate).host !== candidate.host));
-  if (listen.port === 0 || Object.values(listenAddresses).some(overlaps)) {
+  if (
+    listen.port === 0 ||
+    [listenAddresses.listen, listenAddresses.peerListen, listenAddresses.sharedListen].some(overlaps)
+  ) {
     throw new UsageFailure(
       `--sentinel-listen needs a fixed port of its own, such as 26379, not ${listen.port}.`,
     );
@@ -449,30 +465,6 @@ function sentinelSettings(
     throw new UsageFailure('--sentinel-auth required needs users: create one with mini-dynamo user add.');
   }
   return { listen, needsLogin, masterNames: sentinelMasters };
-}
-
-/** Warns if other machines can reach the node without authentication, or impersonate a peer. */
-function securityWarnings(
-  { listen, peerListen, sharedListen }: ListenAddresses,
-  { users, peerTls, nodes }: ClusterSettings,
-): string[] {
-  const firstExposed = (addresses: readonly (Address | undefined)[]): string | undefined => {
-    const exposed = addresses.find((address) => address !== undefined && !isLoopbackName(address.host));
-    return exposed && formatAddress(exposed);
-  };
-  const exposedClientAddress = firstExposed([sharedListen ?? listen, listen]);
-  if (users === undefined) {
-    if (exposedClientAddress === undefined) return [];
-    return [
-      `no users are configured, so anyone who can reach ${exposedClientAddress} can read, change and delete all data: ` +
-        'create a user with mini-dynamo user add',
-    ];
-  }
-  const exposedPeerAddress = firstExposed([peerListen ?? listen]);
-  if (exposedPeerAddress === undefined || peerTls !== undefined || nodes.length === 1) return [];
-  return [
-    `users are configured but peerTls is not, so anyone who can reach ${exposedPeerAddress} can still impersonate a node: see docs/operations/security.md#tls`,
-  ];
 }
 
 /** Warns if this node advertises a loopback address although other members are on other machines. */
@@ -486,9 +478,8 @@ function loopbackWarnings(node: ClusterNode, members: readonly ClusterNode[]): s
   ];
 }
 
-type ListenAddresses = Pick<ServeSettings, 'listen' | 'peerListen' | 'sharedListen'>;
-
-function singleProcessAddresses(options: ServeOptions, node: ClusterNode): ListenAddresses {
+function chooseListenAddresses(options: ServeOptions, node: ClusterNode): ListenAddresses {
+  if (node.worker !== undefined) return workerAddresses(options, node, node.worker);
   return {
     listen: options.listen ?? node.address,
     peerListen: options.peerListen ?? node.peerAddress,

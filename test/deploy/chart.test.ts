@@ -17,7 +17,7 @@ import { startCluster } from '../../src/testing/test-cluster.ts';
 import { waitTimeoutMs } from '../e2e/wait-timeout.ts';
 import { temporaryFolder } from '../support/frontends/stored-node.ts';
 import { withoutPosix, withoutProgram } from '../support/skips.ts';
-import { chartFolder, allFeatureArgs, findManifest, parseManifests, render } from './chart.ts';
+import { chartFolder, allFeatureArgs, findManifest, parseManifests, render, renderExactly } from './chart.ts';
 
 const repository = path.join(import.meta.dirname, '../..');
 const read = (name: string): string => readFileSync(path.join(repository, name), 'utf8');
@@ -30,8 +30,8 @@ const selectorSchema = z.union([
   labelsSchema,
 ]);
 
-test('helm lint finds nothing, with the defaults and with every optional part', { skip }, () => {
-  for (const options of [[], allFeatureArgs]) {
+test('helm lint finds nothing, on a trusted network and with every optional part', { skip }, () => {
+  for (const options of [['--set', 'trustedNetwork=true'], allFeatureArgs]) {
     const { status, stdout, stderr } = spawnSync('helm', ['lint', '--strict', chartFolder, ...options], {
       encoding: 'utf8',
     });
@@ -39,10 +39,19 @@ test('helm lint finds nothing, with the defaults and with every optional part', 
   }
 });
 
-test('kubernetes.yaml is the rendered chart', { skip }, () => {
+test('the chart renders only with users and TLS, or on a trusted network', { skip }, () => {
+  for (const values of ['replicas=3', 'users.secretName=users', 'tls.secretName=tls', 'trustedNetwork=null'])
+    assert.throws(() => renderExactly(['--set', values]), /--values .*--set trustedNetwork=true/, values);
+  assert.throws(() => renderExactly(['--set-string', 'trustedNetwork=false']), /trustedNetwork/);
+  assert.doesNotMatch(renderExactly(allFeatureArgs), /TRUSTED_NETWORK/);
+  assert.match(render(), /MINI_DYNAMO_TRUSTED_NETWORK, value: 'true'/);
+});
+
+test('kubernetes.yaml is the rendered chart, but does not trust its network', { skip }, () => {
   // Versions of Helm differ in empty lines.
   const linesOf = (yaml: string): readonly string[] => yaml.split('\n').filter((line) => line.trim() !== '');
-  assert.deepEqual(linesOf(plain), linesOf(render()), 'test/README.md has the command that renders it');
+  const closed = render().replace("NETWORK, value: 'true'", "NETWORK, value: 'false'");
+  assert.deepEqual(linesOf(plain), linesOf(closed), 'test/README.md has the command that renders it');
 });
 
 test('a pod has a temporary folder, in which a piped import is spooled', () => {
@@ -200,7 +209,10 @@ test(
       images,
       Array.from({ length: 2 }, () => `registry.example.org/mini-dynamo:${manifest.version}`),
     );
-    assert.equal(stdout.replaceAll(images[0] ?? '', 'mini-dynamo'), plain);
+    assert.equal(
+      stdout.replaceAll(images[0] ?? '', 'mini-dynamo'),
+      plain.replace("NETWORK, value: 'false'", "NETWORK, value: 'true'"),
+    );
   },
 );
 
@@ -231,7 +243,9 @@ test('the released chart names the released image with its tag', { skip }, async
     cwd: repository,
   });
   const chart = path.join(folder, `mini-dynamo-chart-${manifest.version}.tgz`);
-  const yaml = execFileSync('helm', ['template', 'shop', chart], { encoding: 'utf8' });
+  const yaml = execFileSync('helm', ['template', 'shop', chart, '--set', 'trustedNetwork=true'], {
+    encoding: 'utf8',
+  });
   const image = `image: ghcr.io/shop/mini-dynamo:${manifest.version}`;
   assert.deepEqual(yaml.match(/image: .*/g), [image, image]);
 });

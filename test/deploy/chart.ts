@@ -62,8 +62,13 @@ const schemas = {
 type Manifest<Kind extends keyof typeof schemas> = z.infer<(typeof schemas)[Kind]>;
 const manifestSchema = z.looseObject({ apiVersion: z.string(), kind: z.string(), metadata: named.loose() });
 
-/** Returns the output of `helm template`. If Helm fails, throws an error with its message. */
+/** Like `renderExactly`, for a trusted network, so that the options need not set users and TLS. */
 export function render(options: readonly string[] = [], release = 'mini-dynamo'): string {
+  return renderExactly(['--set', 'trustedNetwork=true', ...options], release);
+}
+
+/** Returns the output of `helm template`. If Helm fails, throws an error with its message. */
+export function renderExactly(options: readonly string[], release = 'mini-dynamo'): string {
   return execFileSync('helm', ['template', release, chartFolder, ...options], {
     encoding: 'utf8',
     stdio: 'pipe',

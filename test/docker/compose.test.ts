@@ -75,7 +75,10 @@ for (const node of [...docker.nodes, joining]) {
       service.ports,
       [address.port, sentinelPort].map((port) => `127.0.0.1:${port}:${port}`),
     );
-    assert.deepEqual(service.environment, { MINI_DYNAMO_SENTINEL_LISTEN: `:${sentinelPort}` });
+    assert.deepEqual(service.environment, {
+      MINI_DYNAMO_SENTINEL_LISTEN: `:${sentinelPort}`,
+      MINI_DYNAMO_TRUSTED_NETWORK: 'true',
+    });
     assert.equal(service.build, id === 'n1' ? '.' : undefined, 'one service builds the image of all');
     assert.deepEqual(service.volumes, [`${id}:/data`]);
     assert.ok(Object.hasOwn(compose.volumes, id));

@@ -33,6 +33,8 @@ export function startCommand(
   commandArguments: readonly string[],
   options: {
     readonly cwd?: string;
+    /** Additional environment variables. */
+    readonly env?: NodeJS.ProcessEnv;
     readonly input?: Uint8Array | string;
     /** The timeout after which the command is killed; `commandBoundMs` by default. */
     readonly boundMs?: number;
@@ -48,7 +50,7 @@ export function startCommand(
   const child = spawn(process.execPath, [...nodeOptions, main, ...commandArguments], {
     cwd: options.cwd ?? repositoryRoot,
     stdio: 'pipe',
-    env: { ...childEnvironment(), ...(options.runsSources === true && { NODE_OPTIONS: '' }) },
+    env: { ...childEnvironment(), ...(options.runsSources === true && { NODE_OPTIONS: '' }), ...options.env },
   });
   const bound = setTimeout(() => child.kill('SIGKILL'), options.boundMs ?? commandBoundMs);
   child.once('close', () => clearTimeout(bound));

@@ -14,7 +14,10 @@ import { runCommand, startCommand } from './run-command.ts';
 test('members, status and backup work on a standalone node with a wildcard address [slow]', async (t) => {
   const cwd = await mkdtemp(join(tmpdir(), 'mini-dynamo-wildcard-'));
   const [port = 0] = await findFreePorts(1);
-  const node = startCommand(['serve', '--listen', `0.0.0.0:${port}`], { cwd });
+  const node = startCommand(['serve', '--listen', `0.0.0.0:${port}`], {
+    cwd,
+    env: { MINI_DYNAMO_TRUSTED_NETWORK: 'true' },
+  });
   t.after(async () => {
     node.child.kill('SIGKILL');
     await node.result;

@@ -186,4 +186,28 @@ export const accessMutations: readonly Mutation[] = [
     replace: 'return new TextDecoder().decode(bytes);',
     tests: ['src/cli/init/kubernetes-secrets.test.ts'],
   },
+  {
+    name: 'open-node-needs-users',
+    guarantee: 'a node that other machines can reach does not start without users',
+    file: 'src/server/exposure-check.ts',
+    find: '!protection.hasUsers',
+    replace: 'false',
+    tests: ['src/server/serve-settings.test.ts'],
+  },
+  {
+    name: 'open-node-needs-peer-tls',
+    guarantee: 'a node whose peer port other machines can reach does not start without peerTls',
+    file: 'src/server/exposure-check.ts',
+    find: '!protection.hasPeerTls',
+    replace: 'false',
+    tests: ['src/server/serve-settings.test.ts'],
+  },
+  {
+    name: 'open-node-checks-host',
+    guarantee: 'a node without users refuses a page after DNS rebinding, wherever it listens',
+    file: 'src/server/node-ports.ts',
+    find: 'users !== undefined && !isLocal',
+    replace: '!isLocal',
+    tests: ['test/e2e/open-nodes.test.ts'],
+  },
 ];

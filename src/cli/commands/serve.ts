@@ -41,6 +41,7 @@ import {
 import { saveCompileCache } from '../../program/compile-cache.ts';
 import { trimHeapAfterBursts } from '../../program/heap-trimmer.ts';
 import type { RunningNode } from '../../server/compose-node.ts';
+import { isNetworkTrusted } from '../../server/exposure-check.ts';
 import { describeMemberMismatch, describeSettingsMismatch } from '../../config/record-nodes.ts';
 import { findFirstFreePort, findFreePortRange } from '../../server/local-cluster/free-ports.ts';
 import { logPathOf } from '../../server/local-cluster/node-log.ts';
@@ -155,7 +156,7 @@ export const serveCommand = withExamples(
   [
     ['serve', 'one node, to try the store'],
     ['serve --id n1 --config nodes.json', 'n1 of a cluster, data in data/n1'],
-    ['serve --id n4 --listen 10.0.0.4:9001 --join 10.0.0.1:9001', 'a new node of a running cluster'],
+    ['serve --id n4 --config nodes.json --join 10.0.0.1:9001', 'a new node of a running cluster'],
     ['serve --workers auto', 'one worker per core, all sharing one address'],
     ['serve --id n1 -c nodes.json --listen 0.0.0.0:9001 -d /var/lib/n1 --durability interval:50', ''],
   ],
@@ -189,7 +190,10 @@ async function runServer(options: ServeOptions): Promise<void> {
   });
   const sighup = new SighupHandler(logFile, observer);
   const context = { observer, sighup };
-  const settings = await resolveServeSettings(options, addressFinder);
+  const settings = await resolveServeSettings(
+    { ...options, isNetworkTrusted: isNetworkTrusted(process.env) },
+    addressFinder,
+  );
   // Workers share one log, so each line includes the worker's id.
   if (isWorker) logFields['node'] = settings.config.id;
   exitOnUncaughtErrors(observer);

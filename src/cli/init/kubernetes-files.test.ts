@@ -4,7 +4,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 
-import { findManifest, parseManifests, render } from '../../../test/deploy/chart.ts';
+import { findManifest, parseManifests, renderExactly } from '../../../test/deploy/chart.ts';
 import { temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
 import { withoutPosix, withoutProgram } from '../../../test/support/skips.ts';
 import { parseNodesFile } from '../../config/nodes-file.ts';
@@ -63,7 +63,7 @@ test(
       context,
       'db-0 db-1 --app-flush --redis-unordered rl:',
     );
-    const yaml = render(['--namespace', 'store', '--values', join(cwd, 'values.yaml')], 'any');
+    const yaml = renderExactly(['--namespace', 'store', '--values', join(cwd, 'values.yaml')], 'any');
     const { nodes, config, redisFlush, redisUnordered } = parseNodesFile(
       findManifest(yaml, 'ConfigMap').data['nodes.json'] ?? '',
       '',

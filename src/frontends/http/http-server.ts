@@ -69,8 +69,8 @@ export interface HttpFrontendConfig {
   readonly listRedisFiles?: () => Promise<readonly string[]>;
   /** What the node has read from its settings file, for `/debug/peers`. */
   readonly fileSettings?: FileSettings | undefined;
-  /** The node's configured host names if it listens only on loopback; otherwise undefined. */
-  readonly loopbackNames?: readonly string[] | undefined;
+  /** The public host names under which browsers may reach the node; any name by default. */
+  readonly hostNames?: readonly string[] | undefined;
   /** The origins allowed to make cross-origin requests, normalised by `parseOrigin`; none by default. */
   readonly allowedOrigins?: readonly string[];
   /** Authentication and permissions; open to all clients by default. */
@@ -231,7 +231,7 @@ function admitBrowser(exchange: ClientReply, { path }: RequestTarget, config: Ht
     if (preflightHeaders !== undefined) exchange.send(204, preflightHeaders);
     return preflightHeaders === undefined;
   }
-  const error = checkCrossOrigin(headers, config.loopbackNames);
+  const error = checkCrossOrigin(headers, config.hostNames);
   if (error !== undefined) refuseNotApplied(exchange, error);
   return error === undefined;
 }

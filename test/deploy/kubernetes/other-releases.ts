@@ -72,7 +72,7 @@ export function planVariants(terminal: Terminal): Stages {
         terminal.read('pvc old-backup', '.metadata.uid}{.metadata.deletionTimestamp');
       const claim = await readClaim();
       await type(
-        'helm upgrade old deploy/helm/mini-dynamo --reuse-values; helm rollback old 1; helm uninstall old',
+        'helm upgrade old deploy/helm/mini-dynamo --reuse-values --set trustedNetwork=true; helm rollback old 1; helm uninstall old',
       );
       assert.equal(await readClaim(), claim);
     },
@@ -81,9 +81,12 @@ export function planVariants(terminal: Terminal): Stages {
         "node --selector '!node-role.kubernetes.io/control-plane'",
         '.items[0].metadata.name',
       );
-      const values = String.raw`image=${terminal.target.image},shareMachines=true,nodeSelector.kubernetes\.io/hostname=${machine}`;
+      const values = String.raw`image=${terminal.target.image},trustedNetwork=true,shareMachines=true,nodeSelector.kubernetes\.io/hostname=${machine}`;
       await type(`helm install mini-dynamo deploy/helm/mini-dynamo --set '${values}' --wait`);
       await type('kubectl exec mini-dynamo-0 -- mini-dynamo put greeting hello');
+      const read = `for (const suffix of ["", "." + process.env.POD_NAMESPACE, "." + process.env.POD_NAMESPACE + ".svc"])
+        assert.equal(await (await fetch("http://mini-dynamo-clients" + suffix + ":9001/kv/greeting")).text(), "hello")`;
+      await type(`kubectl exec mini-dynamo-0 -- node --input-type=module --eval '${read}'`);
     },
     uninstall: () => uninstall(terminal),
   };

@@ -12,6 +12,8 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 
+import { trustedNetworkVariable } from '../../../src/server/exposure-check.ts';
+
 const insideVariable = 'MINI_DYNAMO_OWN_NETWORK';
 const namespaces = ['--net', '--pid', '--fork', '--kill-child=SIGKILL', '--mount', '--mount-proc'];
 
@@ -53,7 +55,8 @@ export async function runInNetworkNamespace(programArguments: readonly string[])
   const child = spawn('unshare', [...unshareArguments(), process.execPath, ...programArguments], {
     // The child's stdin is a pipe, which closes when this process exits for any reason.
     stdio: ['pipe', 'inherit', 'inherit'],
-    env: { ...process.env, [insideVariable]: '1' },
+    // No other machine can reach these namespaces.
+    env: { ...process.env, [insideVariable]: '1', [trustedNetworkVariable]: 'true' },
   });
   const end = (): void => void child.kill('SIGKILL');
   for (const event of ['SIGINT', 'SIGTERM', 'SIGHUP', 'exit']) {

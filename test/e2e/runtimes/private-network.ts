@@ -20,10 +20,12 @@ import { startCommand } from '../run-command.ts';
 import { patientTiming } from '../wait-timeout.ts';
 
 export const lanAddress = '10.9.0.1';
-/** The port of the node that listens only on loopback, and so checks `Host`. */
+/** The port of the node that listens only on loopback. */
 export const loopbackNodePort = 9001;
 /** The port of the node that listens on all addresses. */
 export const lanNodePort = 9002;
+/** The origin that both nodes list in `allowedOrigins`, so that its host passes their check of `Host`. */
+export const listedOrigin = 'http://node.test:8002';
 
 /** The `skip` value for a test that calls `runProgram`. */
 export function withoutPrivateNetwork(): string | false {
@@ -68,7 +70,10 @@ export async function servePrivateNetwork(
 async function serve(folder: string, host: string, port: number): Promise<void> {
   const config = join(folder, `nodes-${port}.json`);
   const nodes = [{ id: 'n1', addr: `127.0.0.1:${port}` }];
-  writeFileSync(config, JSON.stringify({ nodes, n: 1, r: 1, w: 1, timing: patientTiming }));
+  writeFileSync(
+    config,
+    JSON.stringify({ nodes, n: 1, r: 1, w: 1, timing: patientTiming, allowedOrigins: [listedOrigin] }),
+  );
   const place = ['--listen', `${host}:${port}`, '--data-dir', join(folder, `data-${port}`)];
   startCommand(['serve', '--id', 'n1', '--config', config, ...place], { cwd: folder });
   const isReady = async (): Promise<boolean> =>

@@ -13,7 +13,7 @@ const browser = { 'accept-language': 'en', 'user-agent': 'Mozilla/5.0' };
 /** What Node 26 sends to a plain HTTP address other than loopback. */
 const nodeFetch = { 'accept-language': '*', 'user-agent': 'node' };
 
-describe('who may use a node on the loopback', () => {
+describe('who may use a node that checks host names', () => {
   const allowed: readonly (readonly [string, Headers])[] = [
     ['curl', { host, accept: '*/*' }],
     ['a program behind a proxy of this machine', { host: 'kv.example.org' }],
@@ -32,6 +32,14 @@ describe('who may use a node on the loopback', () => {
     ],
     ['a browser that calls it localhost', { host: 'LocalHost:9001', ...browser }],
     ['a browser that calls it [::1]', { host: '[::1]:9001', ...browser }],
+    ...[
+      '10.0.0.1',
+      '[2001:db8::1]',
+      'n1',
+      'host.docker.internal',
+      'a-clients.shop.svc',
+      'a-clients.shop.svc.cluster.local.',
+    ].map((name) => [`fetch of Node 26, at ${name}`, { host: `${name}:9001`, ...nodeFetch }] as const),
     ['a browser that uses its configured name', { host: 'KV1.example.org:9001', ...browser }],
   ];
   for (const [who, headers] of allowed) {
@@ -58,6 +66,13 @@ describe('who may use a node on the loopback', () => {
       'the same in a headless browser',
       { host: 'evil.example', 'user-agent': 'Mozilla/5.0 AppleWebKit/537.36' },
     ],
+    ...[
+      'a.svc.evil.example',
+      'a.svc.cluster.local.evil.example',
+      'a.notinternal',
+      'a-clients.shop',
+      'evil.example.',
+    ].map((name) => [`a page at ${name}`, { host: name, ...browser }] as const),
     ['a name that begins like the loopback', { host: '127.0.0.1.evil.example', ...browser }],
   ];
   for (const [who, headers] of refused) {
@@ -66,7 +81,7 @@ describe('who may use a node on the loopback', () => {
     });
   }
 
-  test('a node that listens beyond loopback accepts any host name, and still refuses cross-origin pages', () => {
+  test('a node with users that listens beyond loopback accepts any host name, and still refuses cross-origin pages', () => {
     assert.equal(checkCrossOrigin({ host: 'kv.example.org', ...browser }, undefined), undefined);
     assert.ok(checkCrossOrigin({ host: 'kv.example.org', origin: 'http://evil.example' }, undefined));
   });
@@ -134,14 +149,14 @@ test('a cross-origin page reaches no route, and a refused write was not applied'
 });
 
 test('a connection that served a non-browser client still refuses a later cross-origin request', async (t) => {
-  const { connect } = await startHarness(t, { loopbackNames: [] });
+  const { connect } = await startHarness(t, { hostNames: [] });
   const client = await connect();
   client.send(buildRequest('PUT', '/kv/a', { body: 'x' }));
   assert.equal((await client.reply()).status, 204);
-  client.send(buildRequest('GET', '/kv/a', { headers: { 'Accept-Language': 'en' } }));
+  client.send('GET /kv/a HTTP/1.1\r\nHost: evil.example\r\nAccept-Language: en\r\n\r\n');
   const reply = await client.reply();
   assert.equal(reply.status, 403);
-  assert.match(reply.body.toString(), /does not recognise the host name "test"; use localhost/);
+  assert.match(reply.body.toString(), /does not recognise the host name "evil.example"; use its IP address/);
   client.send(buildRequest('GET', '/kv/a'));
   assert.equal((await client.reply()).status, 200);
 });

@@ -6,7 +6,7 @@
  * URLs other than loopback. In that case `Origin` must match the `Host` header.
  *
  * Neither check stops DNS rebinding, in which an attacker points a host name at 127.0.0.1 so that the page and the node share an origin. A
- * node that listens only on loopback therefore also refuses browser requests for unknown host names.
+ * node that has no users, or listens only on loopback, therefore also refuses browser requests for names that an attacker could register.
  *
  * Clients other than browsers send neither `Sec-Fetch-Site` nor `Origin`, and are not affected.
  */
@@ -20,8 +20,8 @@ import type { ErrorReply } from '../connection/error-reply.ts';
  */
 export function checkCrossOrigin(
   headers: IncomingHttpHeaders,
-  /** The node's configured host names if it listens only on loopback; otherwise undefined. */
-  loopbackNames: readonly string[] | undefined,
+  /** The host names that the operator has given the node; undefined to accept any name. */
+  hostNames: readonly string[] | undefined,
 ): ErrorReply | undefined {
   const { host = '', origin, 'sec-fetch-site': fetchSite } = headers;
   if (fetchSite !== undefined) {
@@ -36,13 +36,20 @@ export function checkCrossOrigin(
       `the Origin ${quoted(origin)} does not match the Host ${quoted(host)}, and is not listed under "allowedOrigins" in nodes.json`,
     );
   }
-  if (loopbackNames === undefined || !mayBeBrowser(headers)) return undefined;
+  if (hostNames === undefined || !mayBeBrowser(headers)) return undefined;
   const hostName = parseHostName(`http://${host}`);
-  if (hostName === undefined || isLoopbackName(hostName) || loopbackNames.includes(hostName))
-    return undefined;
+  if (hostName === undefined || !isPublicName(hostName) || hostNames.includes(hostName)) return undefined;
   return crossOriginError(
-    `this node listens only on loopback, and does not recognise the host name ${quoted(host)}; use localhost`,
+    `this node does not recognise the host name ${quoted(host)}; use its IP address, or add ${quoted(`http://${host}`)} to "allowedOrigins" in nodes.json`,
   );
+}
+
+/** Suffixes that the public DNS does not delegate: those of Kubernetes' Services, and the one that ICANN reserves for private networks. */
+const privateSuffixPattern = /\.(?:localhost|svc|svc\.cluster\.local|internal)$/;
+
+/** Whether a stranger could register the name. That excludes IPv4 addresses, and names without a dot, such as IPv6 addresses. */
+function isPublicName(name: string): boolean {
+  return name.includes('.') && !/^[\d.]+$/.test(name) && !privateSuffixPattern.test(name);
 }
 
 /**
@@ -93,7 +100,7 @@ function originMatchesHost(origin: string, host: string): boolean {
 }
 
 /** The URL's host name in canonical form, in lower case and without brackets; undefined if the URL is invalid. */
-function parseHostName(url: string): string | undefined {
+export function parseHostName(url: string): string | undefined {
   return tryParseUrl(url)?.hostname.replace(/^\[|\]$|\.$/g, '');
 }
 

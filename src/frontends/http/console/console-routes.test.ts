@@ -18,7 +18,7 @@ test('a browser is redirected to the console, and other clients are not', async 
 });
 
 test('the console is served whole, within 75 KB, and allows no code but its own', async (t) => {
-  const { request } = await startHarness(t, { loopbackNames: [] });
+  const { request } = await startHarness(t, { hostNames: [] });
   // A link on another page leads here too.
   const headers = { ...browser, 'Sec-Fetch-Site': 'cross-site' };
   const page = await request('GET', '/ui', { headers });
@@ -37,7 +37,7 @@ test('the console is served whole, within 75 KB, and allows no code but its own'
 });
 
 test('the playground is served beside the console, under the same policy [slow]', async (t) => {
-  const { request } = await startHarness(t, { loopbackNames: [] });
+  const { request } = await startHarness(t, { hostNames: [] });
   const sent = await request('GET', '/ui/playground', { headers: browser });
   assert.deepEqual([sent.status, sent.headers['location']], [302, 'playground/']);
   const page = await request('GET', '/ui/playground/', { headers: browser });
