@@ -23,9 +23,13 @@ install_machine() {
   cmp -s "$folder/users.json" "$folder/$1/users.json" ||
     echo "Warning: $1/users.json differs from users.json. A new installation of $1 gets the users in $1/users.json." >&2
   case $2 in *:*) target="root@[$2]:" ;; *) target="root@$2:" ;; esac
-  scp -r "$folder/$1" "$target" &&
+  # The machine's folder has its private key and the admin's password, so the copy is removed even after a failure.
+  copy=.mini-dynamo-install.$$
+  scp -r "$folder/$1" "$target$copy" &&
     { [ -z "$package" ] || scp "$package" "${target}mini-dynamo.tgz"; } &&
-    ssh "root@$2" sh "$1/install.sh" ${package:+mini-dynamo.tgz} ||
+    ssh "root@$2" sh "$copy/install.sh" ${package:+mini-dynamo.tgz} && is_installed=true || is_installed=false
+  ssh "root@$2" rm -rf "$copy" || echo "Warning: $copy may be left in root's home on $2. Delete it." >&2
+  $is_installed ||
     fail "The installation stopped at $1. Fix the error above, and run this script again."
 }
 

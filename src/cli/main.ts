@@ -15,9 +15,11 @@ import { execWithHeapOptions } from '../program/semi-space.ts';
 import { describeError, describeCause } from '../program/system-error.ts';
 import { handleOutputErrors, printDiagnostic } from '../program/terminal.ts';
 
+const failedCode = process.argv[2] === 'get' ? exitCodes.readFailed : exitCodes.failed;
+
 handleOutputErrors((error) => {
   if (process.exitCode === undefined) printDiagnostic(`Cannot write the output: ${describeCause(error)}`);
-  process.exitCode ??= exitCodes.failed;
+  process.exitCode ??= failedCode;
 });
 
 const exitCode = await run(process.argv.slice(2));
@@ -39,7 +41,8 @@ async function run(commandLine: readonly string[]): Promise<number> {
     // Commander has already printed the message. It also throws after `--help` and `--version`, with exit code 0.
     if (error instanceof CommanderError) return error.exitCode === 0 ? exitCodes.ok : exitCodes.usage;
     printDiagnostic(redactFailure(describeError(error), commandLine));
-    return toExitCode(error);
+    const code = toExitCode(error);
+    return code === exitCodes.failed ? failedCode : code;
   }
 }
 

@@ -9,6 +9,8 @@ export const exitCodes = {
   ok: 0,
   failed: 1,
   usage: 2,
+  /** `get` keeps 1 for a missing key, and exits with this code for any other failure. */
+  readFailed: 3,
   /** A worker exits with this code to tell its node's main process that it is no longer a cluster member. */
   workerRemoved: 3,
 } as const;

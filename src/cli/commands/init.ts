@@ -312,10 +312,13 @@ async function initCluster(
   printLine(formatTable(secrets.map(([file = '', purpose = '']) => [`  ${file}`, purpose])));
   printPrerequisites();
   printLine(`  sh ${shellQuote(join(folder, installAllScript))} ${packageFile}`);
-  const putCommand = formatCommandLine('put', 'greeting', 'hello', '--config', join(folder, 'nodes.json'));
-  printLine(
-    `\nThen write the first key:\n\n  ${credentialsVariable}="app:$(cat ${shellQuote(join(folder, 'app.token'))})" ${putCommand}`,
-  );
+  printLine('\nThen write a first key, and delete it again:\n');
+  const login = `${credentialsVariable}="app:$(cat ${shellQuote(join(folder, 'app.token'))})"`;
+  for (const args of [
+    ['put', 'greeting', 'hello'],
+    ['delete', 'greeting'],
+  ])
+    printLine(`  ${login} ${formatCommandLine(...args, '--config', join(folder, 'nodes.json'))}`);
   printLine('');
   await updateProxy(folder);
   if (machines.length < 3)

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 
 import { runCommand } from '../../../test/e2e/run-command.ts';
 import { startClientHarness } from '../../../test/support/frontends/client-harness.ts';
+import { quorumNotMet } from '../../../test/support/frontends/memory-node.ts';
 
 test('put --ttl sets an expiry, and keys prints each key of a prefix on one line', async (t) => {
   const { db, url, node } = await startClientHarness(t);
@@ -65,7 +66,8 @@ test('a listed binary key needs --base64, and a literal name keeps its meaning [
     ['repair', '--key', name],
   ]) {
     const { code, stderr } = await run(...words);
-    assert.match(`${code} ${stderr}`, /^1 .*Add --base64/s, words.join(' '));
+    assert.equal(code, words[0] === 'get' ? 3 : 1, words.join(' '));
+    assert.match(stderr, /Add --base64/);
   }
   assert.equal((await run('get', '--base64', name)).stdout, 'binary');
   await db.put(name, 'literal');
@@ -74,4 +76,14 @@ test('a listed binary key needs --base64, and a literal name keeps its meaning [
   await run('delete', '--base64', name);
   await run('put', name, 'literal');
   assert.deepEqual([await db.command('GET', name), await db.command('GET', key)], ['literal', null]);
+});
+
+test('get exits with 1 only for a missing key, and with 3 if the read fails', async (t) => {
+  const { db, url, node } = await startClientHarness(t);
+  await db.put('limit', '5');
+  const get = async (key: string): Promise<number | null> =>
+    (await runCommand(['get', key, '--addr', url])).code;
+  assert.deepEqual([await get('limit'), await get('other')], [0, 1]);
+  node.read = () => Promise.resolve(quorumNotMet);
+  assert.equal(await get('limit'), 3);
 });

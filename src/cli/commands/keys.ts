@@ -14,7 +14,7 @@ import { escapeControls } from '../../frontends/http/monitoring/quote-text.ts';
 import { keysSchema } from '../../frontends/http/openapi/response-schemas.ts';
 import { keyPath } from '../../program/api-client/node-client.ts';
 import { formatErrorReply } from '../../program/api-client/reply-fields.ts';
-import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
+import { CommandFailure, exitCodes, UsageFailure } from '../../program/command-failure.ts';
 import {
   chooseTarget,
   clientCommand,
@@ -139,7 +139,7 @@ async function readValue(value: string | undefined, file: string | undefined): P
 
 export const getCommand = withExamples(
   keyCommand('get')
-    .description('print the value of a key; exit code 1 if the key does not exist')
+    .description('print the value of a key; exit code 1 if the key does not exist, and 3 if the read fails')
     .argument('<key>', 'the key, as UTF-8')
     .addOption(base64Option())
     .option('--r <count>', 'read quorum: replicas that must reply', parseInteger(1, 256))
@@ -155,7 +155,11 @@ async function get(key: string, options: ClientOptions & KeyOptions): Promise<vo
     method: 'GET',
     path: keyPath(await resolveKey(key, options)),
   });
-  if (reply.status === 404) throw new CommandFailure(`not found: ${key}`);
+  if (reply.status === 404) {
+    printDiagnostic(`not found: ${key}`);
+    process.exitCode = exitCodes.failed;
+    return;
+  }
   await writeBytes(reply.body);
   if (reply.status === 300) {
     const context = reply.header('x-causal-context') ?? '';

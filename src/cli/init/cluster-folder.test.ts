@@ -219,14 +219,22 @@ test(
         env,
         encoding: 'utf8',
       });
-      return { ...result, calls: result.stdout.replaceAll(home, '~').match(/^(?:ssh|scp).*/gm) ?? [] };
+      return {
+        ...result,
+        calls:
+          result.stdout
+            .replaceAll(home, '~')
+            .replaceAll(/\.mini-dynamo-install\.\d+/g, 'COPY')
+            .match(/^(?:ssh|scp).*/gm) ?? [],
+      };
     };
     const complete = install(['a $b.tgz']);
-    assert.deepEqual([complete.status, complete.calls.length], [0, 9]);
-    assert.deepEqual(complete.calls.slice(3, 6), [
-      'scp|-r|~/my: shop/b|root@[fd00::2]:',
+    assert.deepEqual([complete.status, complete.calls.length], [0, 12]);
+    assert.deepEqual(complete.calls.slice(4, 8), [
+      'scp|-r|~/my: shop/b|root@[fd00::2]:COPY',
       'scp|~/a $b.tgz|root@[fd00::2]:mini-dynamo.tgz',
-      'ssh|root@fd00::2|sh|b/install.sh|mini-dynamo.tgz',
+      'ssh|root@fd00::2|sh|COPY/install.sh|mini-dynamo.tgz',
+      'ssh|root@fd00::2|rm|-rf|COPY',
     ]);
     assert.equal(complete.stderr, '');
     const editedPath = join(home, 'my: shop/b/users.json');
@@ -235,7 +243,7 @@ test(
     assert.match(warned.stderr, /^Warning: b\/users\.json differs from users\.json\..*\n$/);
     assert.deepEqual([warned.status, readFileSync(editedPath, 'utf8')], [0, 'edited']);
     const stopped = install([], 'root@fd00::2');
-    assert.deepEqual([stopped.status, stopped.calls.at(-1)], [1, 'ssh|root@fd00::2|sh|b/install.sh']);
+    assert.deepEqual([stopped.status, stopped.calls.at(-1)], [1, 'ssh|root@fd00::2|rm|-rf|COPY']);
     assert.match(stopped.stderr, /stopped at b\./);
     const mistyped = install(['missing.tgz']);
     assert.deepEqual([mistyped.status, mistyped.calls], [1, []]);

@@ -62,6 +62,10 @@ export class MachineRunbook {
       assert.ok(printed.includes(`  ${line}\n`), `init prints ${line}`);
     await machines.run(admin, install);
     await eventually(() => machines.run(admin, put));
+    assert.equal(await machines.run('store-1', 'find /root -name admin.env -o -name store-1.key'), '');
+    const [putGreeting = ''] = lines(put);
+    assert.equal(await machines.run(admin, putGreeting.replace('put greeting hello', 'keys')), '');
+    await machines.run(admin, putGreeting);
     assert.equal(await this.#app.read('store-3', 'greeting'), 'hello');
     await this.#waitForLog('store-1', /master\.changed/);
     const pid = await readMainPid(machines, 'store-1');
