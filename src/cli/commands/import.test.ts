@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { gzipSync } from 'node:zlib';
+import { gzipSync, zstdCompressSync } from 'node:zlib';
 
 import { startCommand, type CommandResult } from '../../../test/e2e/run-command.ts';
 import { temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
@@ -119,4 +119,20 @@ test('a text file of commands is imported, and its errors name their lines', asy
   assert.match(stderr, /Line 1: \\u001bSET .*unknown command[^]*Line 3 has unbalanced quotes/);
   assert.equal(code, 1);
   assert.equal(await redis.call('MGET', 'city', 'n'), '*2\r\n$11\r\nSample Town\r\n$1\r\n2\r\n');
+});
+
+test('a compressed file or an archive that cannot be read is named [slow]', async (t) => {
+  const { run } = await setUpImport(t);
+  const tar = Buffer.alloc(1_024);
+  tar.write('dump.rdb');
+  tar.write('ustar  \0', 257);
+  for (const [input, message] of [
+    [zstdCompressSync(snapshot(['a'], 1)), /is compressed with zstd/],
+    [gzipSync(tar), /is a tar archive/],
+    [Buffer.from('VCS\u0001\u0001'), /is a Valkey snapshot with whole-file compression/],
+  ] as const) {
+    const { code, stdout, stderr } = await run('-', input);
+    assert.deepEqual([code, stdout, stderr.split('\n').length], [1, '', 2]);
+    assert.match(stderr, message);
+  }
 });

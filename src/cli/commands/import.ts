@@ -16,6 +16,7 @@ import { printDiagnostic, printLine } from '../../program/terminal.ts';
 import { toImportEntries, importKeys, type ImportEntry, type ImportResult } from '../../tools/import-keys.ts';
 import { splitJsonEntries } from '../../tools/json-entries.ts';
 import { throwIfUnfinished, runLongTask, type LongTask } from '../../tools/long-task.ts';
+import { packedHeadBytes, refusePackedInput } from '../../tools/packed-formats.ts';
 import { RetryingClient } from '../../tools/retrying-client.ts';
 import { listAofFiles } from '../../tools/redis-migration/append-only-folder.ts';
 import { detectCommandText, parseCommandText } from '../../tools/redis-migration/command-text.ts';
@@ -96,12 +97,14 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
         yield chunk;
       }
     };
-    return await peek(await gunzipIfNeeded(source()), replayHeadBytes);
+    return await peek(await gunzipIfNeeded(source()), packedHeadBytes);
   };
   const firstPass = await startPass();
-  const isRedisFormat = isRedisFile(firstPass.head);
+  refusePackedInput(firstPass.head);
+  const head = firstPass.head.subarray(0, replayHeadBytes);
+  const isRedisFormat = isRedisFile(head);
   const description = { name: basename(file ?? ''), isFolder, isPlain: options.plain === true };
-  const plan = isRedisFormat ? new ReplayPlan(firstPass.head, description) : undefined;
+  const plan = isRedisFormat ? new ReplayPlan(head, description) : undefined;
   await using spool = isPipe && plan?.isPlain === false ? await spoolInput(firstPass.all, task) : undefined;
   const readAgain = async (): Promise<Chunks> => spool?.chunks() ?? (await startPass()).all;
   const progress = (): number => spool?.fractionRead ?? (sizeBytes === 0 ? 0 : bytesRead / sizeBytes);

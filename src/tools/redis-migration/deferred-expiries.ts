@@ -4,7 +4,8 @@
  *
  * To defer an expiry, the import moves it far into the future, and moves it back after the last command. A deferred expiry is still an
  * ordinary expiry, so `RENAME`, `PERSIST` and other commands handle it correctly. It also survives an interrupted import. All expiries of
- * hash fields are deferred, however distant, so that `GT` and `LT` never compare a moved time with an unmoved one.
+ * hash fields are deferred up to the year 3200, so that their order for `GT` and `LT` stays the same. The expiries of keys are replayed without
+ * conditions (rewrite-for-replay.ts).
  */
 
 import { toKeyword } from '../../frontends/redis/command/command-args.ts';
@@ -13,8 +14,10 @@ import { fieldArgs, groupByExpiry } from './field-args.ts';
 import type { RedisReply, Arg } from './resp.ts';
 import { isStorable, encodeKeyId, type RedisKey } from './store-keys.ts';
 
-/** How far a deferred expiry is moved: a thousand years, which is beyond any expiry that an application sets. */
+/** How far a deferred expiry is moved: a thousand years. */
 const deferralMs = 1_000 * 365 * 24 * 3_600_000;
+/** A moved time must be a valid expiry of a hash field. */
+const movedMsMax = 2 ** 46 - 1;
 /**
  * A key's expiry is deferred only if it is less than this far in the future. Most imports finish before a more distant expiry, so deferring it
  * would only cost extra commands.
@@ -30,6 +33,8 @@ export class DeferredExpiries {
   readonly #deferredKeys = new Map<string, RedisKey>();
   /** Keys that may have fields with a deferred expiry. */
   readonly #deferredHashes = new Map<string, RedisKey>();
+  /** The file's distant times that were not moved, although they look like moved ones. Keys pass them on by `RENAME` and `COPY`. */
+  readonly #unmovedTimes = new Set<number>();
   #hasCommands = false;
 
   get isEmpty(): boolean {
@@ -69,27 +74,36 @@ export class DeferredExpiries {
 
   /** Restores the original expiries of all keys, which deletes the keys that have expired. This is idempotent. */
   async restore(send: Send): Promise<void> {
-    await forEachConcurrently([...this.#deferredHashes.values()], (key) => restoreFields(send, key));
+    await forEachConcurrently([...this.#deferredHashes.values()], (key) =>
+      restoreFields(send, key, (atMs) => this.#isMoved(atMs)),
+    );
     await forEachConcurrently([...this.#deferredKeys.values()], async ({ database, key }) => {
-      const originalMs = Number(await send(database, 'PEXPIRETIME', key)) - deferralMs;
-      if (isDeferrable(originalMs)) await send(database, 'PEXPIREAT', key, String(originalMs));
+      const atMs = Number(await send(database, 'PEXPIRETIME', key));
+      if (this.#isMoved(atMs)) await send(database, 'PEXPIREAT', key, String(atMs - deferralMs));
     });
   }
 
-  /**
-   * Returns the expiry time to store. Once a key's expiry has been deferred, all expiries set on it afterwards are deferred too, so that `GT` and
-   * `LT` compare two moved times.
-   */
+  #isMoved(atMs: number): boolean {
+    return isDeferrable(atMs - deferralMs) && !this.#unmovedTimes.has(atMs);
+  }
+
+  /** Returns the expiry time to store. */
   #deferKey(key: RedisKey, expiresAtMs: number): number {
-    if (!isDeferrable(expiresAtMs)) return expiresAtMs;
-    if (expiresAtMs < Date.now() + deferWithinMs) track(this.#deferredKeys, key);
-    return this.#deferredKeys.has(encodeKeyId(key)) ? expiresAtMs + deferralMs : expiresAtMs;
+    if (!isDeferrable(expiresAtMs) || expiresAtMs >= Date.now() + deferWithinMs)
+      return this.#keep(expiresAtMs);
+    track(this.#deferredKeys, key);
+    return expiresAtMs + deferralMs;
   }
 
   #deferField(key: RedisKey, expiresAtMs: number): number {
-    if (!isDeferrable(expiresAtMs)) return expiresAtMs;
+    if (!isDeferrable(expiresAtMs)) return this.#keep(expiresAtMs);
     track(this.#deferredHashes, key);
     return expiresAtMs + deferralMs;
+  }
+
+  #keep(expiresAtMs: number): number {
+    if (isDeferrable(expiresAtMs - deferralMs)) this.#unmovedTimes.add(expiresAtMs);
+    return expiresAtMs;
   }
 }
 
@@ -100,7 +114,11 @@ function track(trackedKeys: Map<string, RedisKey>, { database, key }: RedisKey):
   if (isStorable(copy)) trackedKeys.set(encodeKeyId(copy), copy);
 }
 
-async function restoreFields(send: Send, { database, key }: RedisKey): Promise<void> {
+async function restoreFields(
+  send: Send,
+  { database, key }: RedisKey,
+  isMoved: (atMs: number) => boolean,
+): Promise<void> {
   // A later command may have replaced the hash.
   if (String(await send(database, 'TYPE', key)) !== 'hash') return;
   let cursor = '0';
@@ -110,22 +128,20 @@ async function restoreFields(send: Send, { database, key }: RedisKey): Promise<v
     cursor = String(next);
     if (names.length === 0) continue;
     const deferredMs = (await send(database, 'HPEXPIRETIME', key, ...fieldArgs(names))) as readonly number[];
-    const fieldsByExpiry = groupByExpiry(
-      names.map((name, index) => [name, Number(deferredMs[index]) - deferralMs]),
-    );
+    const fieldsByExpiry = groupByExpiry(names.map((name, index) => [name, Number(deferredMs[index])]));
     // The commands are sent concurrently, so that the node can batch them.
     await Promise.all(
       [...fieldsByExpiry]
-        .filter(([originalMs]) => isDeferrable(originalMs))
-        .map(([originalMs, fields]) =>
-          send(database, 'HPEXPIREAT', key, String(originalMs), ...fieldArgs(fields)),
+        .filter(([atMs]) => isMoved(atMs))
+        .map(([atMs, fields]) =>
+          send(database, 'HPEXPIREAT', key, String(atMs - deferralMs), ...fieldArgs(fields)),
         ),
     );
   } while (cursor !== '0');
 }
 
 function isDeferrable(expiresAtMs: number): boolean {
-  return Number.isInteger(expiresAtMs) && expiresAtMs > 0 && expiresAtMs < deferralMs;
+  return Number.isInteger(expiresAtMs) && expiresAtMs > 0 && expiresAtMs + deferralMs <= movedMsMax;
 }
 
 /** Locates the absolute expiry time among a command's arguments. Append-only files contain no relative expiries. */

@@ -275,3 +275,25 @@ test('the extensions of other servers are read, or reported with their cause', a
   );
   assert.match((await load('\x6c\x32')).failure?.message ?? '', /value type 108, .* another server/);
 });
+
+test('distant expiries, and those shortened after a rename, are imported unchanged', async (t) => {
+  const harness = await start(t);
+  const nowMs = Math.max(Date.now(), harness.node.wallMs);
+  const [soon, tomorrow] = [nowMs + 600_000, nowMs + 86_400_000];
+  const distantTimes = [nowMs + 1_000 * 365 * 86_400_000, Date.UTC(3000, 0), Date.UTC(3500, 0)];
+  for (const distant of distantTimes) {
+    const commands = file(
+      ...[`SET kept x PXAT ${soon}`, `PEXPIREAT kept ${distant} GT`],
+      ...[`SET heir x PXAT ${soon}`, `SET giver x PXAT ${distant}`, 'RENAME giver heir'],
+      ...[`SET new x PXAT ${tomorrow}`, 'RENAME new old', `PEXPIREAT old ${soon} LT`],
+      ...['HSET h a 1 b 2', `HPEXPIREAT h ${soon} FIELDS 2 a b`, `HPEXPIREAT h ${distant} GT FIELDS 1 b`],
+    );
+    assert.equal((await imported(harness, commands)).counts.refused, 0, errors.join());
+    for (const [key, atMs] of Object.entries({ kept: distant, heir: distant, old: soon }))
+      assert.equal(await harness.call('PEXPIRETIME', key), `:${atMs}\r\n`, key);
+    assert.equal(
+      await harness.call('HPEXPIRETIME', 'h', 'FIELDS', '2', 'a', 'b'),
+      `*2\r\n:${soon}\r\n:${distant}\r\n`,
+    );
+  }
+});

@@ -1,5 +1,5 @@
 /**
- * Rewrites append-only file (AOF) commands that mini-dynamo would reject, so that it can run them with the same effect. A server logs a
+ * Rewrites append-only file (AOF) commands that mini-dynamo would reject or misjudge, so that it can run them with the same effect. A server logs a
  * command only if the command took effect, so its conditions can be dropped on replay.
  */
 
@@ -13,6 +13,10 @@ export function rewriteForReplay(args: Args): readonly Args[] {
       return [withoutStreamOptions(args)];
     case 'set':
       return [withoutDigest(args)];
+    case 'expireat':
+    case 'pexpireat':
+      // `GT` and `LT` would compare a deferred expiry with one that is not deferred (deferred-expiries.ts).
+      return [args.filter((arg, index) => index < 3 || !/^(?:nx|xx|gt|lt)$/.test(toKeyword(arg)))];
     case 'msetex':
       return splitIntoSets(args);
     default:
