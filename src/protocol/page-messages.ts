@@ -14,7 +14,7 @@ export interface GetPagesRequest {
   readonly kind: 'get-pages';
   readonly timeoutMs: number;
   readonly tree: TreeName;
-  /** The pages to fetch; at most `pagesPerRequest`. */
+  /** The pages to fetch; at most `pagesPerRequest`. A request for no page asks the replica to keep the tree's dead pages (retained-trees.ts). */
   readonly names: readonly PageId[];
 }
 

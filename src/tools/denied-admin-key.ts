@@ -22,10 +22,10 @@ export async function isEqualInCluster(
   key: Uint8Array,
   parts: readonly ValuePart[],
 ): Promise<boolean> {
-  let storedParts: ValuePart[] = [];
+  const storedParts: ValuePart[] = [];
   try {
     await exportKey(client, key, (part) => {
-      storedParts = part.firstIndex === 0 ? [part] : [...storedParts, part];
+      storedParts.push(part);
       return Promise.resolve();
     });
     return isDeepStrictEqual(listContent(parts), listContent(storedParts));

@@ -69,3 +69,12 @@ test('an export needs no hard links, and no folder that can be listed or synced'
   }
   assert.equal(await readFile(path, 'utf8'), 'ab');
 });
+
+test('a suspended export keeps no part of an unfinished collection', async (t) => {
+  await using file = await ExportFile.open(join(await temporaryFolder(t), 'keys'), { isResumed: false });
+  await file.write('a', { isWhole: false });
+  await file.write('b');
+  await file.write('c', { isWhole: false });
+  await file.suspend();
+  assert.equal(await readFile(file.path, 'utf8'), 'ab');
+});

@@ -24,6 +24,10 @@ export class ExportFile implements AsyncDisposable {
   readonly #handle: FileHandle;
   /** The size of the file after the last complete write. */
   #sizeBytes: number;
+  /** The size of the file when it last had no unfinished collection. */
+  #wholeBytes: number;
+  /** Whether the file has no unfinished collection after the latest call of `write`. */
+  #isWhole = true;
   #lastWrite: Promise<void> = Promise.resolve();
   /** The data of the write that has not started yet. */
   readonly #pending: Uint8Array[] = [];
@@ -34,6 +38,7 @@ export class ExportFile implements AsyncDisposable {
     this.path = file.path;
     this.#finalPath = file.finalPath;
     this.#sizeBytes = file.sizeBytes;
+    this.#wholeBytes = file.sizeBytes;
   }
 
   /** Starts a new file or, if `isResumed`, appends to the file of the interrupted export. Throws `CommandFailure` if the name is taken. */
@@ -54,12 +59,14 @@ export class ExportFile implements AsyncDisposable {
   }
 
   /** Appends after all earlier writes. Writes that wait share one system call. Once a write has failed, all later writes fail too. */
-  write(data: string | Uint8Array): Promise<void> {
+  write(data: string | Uint8Array, { isWhole = true } = {}): Promise<void> {
+    this.#isWhole = isWhole;
     if (this.#pending.push(typeof data === 'string' ? Buffer.from(data) : data) > 1) return this.#lastWrite;
     this.#lastWrite = this.#lastWrite.then(async () => {
-      const bytes = Buffer.concat(this.#pending.splice(0));
+      const [bytes, endsWhole] = [Buffer.concat(this.#pending.splice(0)), this.#isWhole];
       await this.#handle.appendFile(bytes);
       this.#sizeBytes += bytes.length;
+      if (endsWhole) this.#wholeBytes = this.#sizeBytes;
     });
     return this.#lastWrite;
   }
@@ -67,8 +74,9 @@ export class ExportFile implements AsyncDisposable {
   /** Keeps the file under its temporary name, for a resumed export. */
   async suspend(): Promise<void> {
     this.#isResumable = true;
-    // A full disk may have left a partial line. Remove it, since a resumed export would append its first line to that fragment.
-    await this.#lastWrite.catch(() => this.#handle.truncate(this.#sizeBytes));
+    // A full disk may have left a part of a line or of a collection. Remove it: the resumed export may no longer find that key.
+    await this.#lastWrite.catch(() => undefined);
+    await this.#handle.truncate(this.#wholeBytes);
     await this.#handle.sync();
   }
 

@@ -24,6 +24,7 @@ import {
   type RetryingClient,
 } from './retrying-client.ts';
 import { ExpiredFieldFilter, type ExportedPart } from './expired-field-filter.ts';
+import { PartSpool } from './part-spool.ts';
 import type { KeyVersion } from './version-writer.ts';
 
 /** The `Accept` header. It requests collections in their stored encoding; other values are always returned as stored. */
@@ -38,6 +39,8 @@ export interface ExportOptions {
   readonly task: LongTask;
   /** The key prefix, not yet percent-encoded. */
   readonly prefix: string;
+  /** Chooses among the keys with the prefix; all by default. */
+  readonly selects?: (key: Uint8Array) => boolean;
   /** The cursor to resume from; undefined to start at the first page. */
   readonly from: string | undefined;
   readonly onRefused: (key: Uint8Array, reason: string) => void;
@@ -71,6 +74,7 @@ export async function exportKeys(options: ExportOptions): Promise<ExportResult> 
       isPartial ||= page.partial === true;
       await forEachConcurrently(page.keys, async (fields) => {
         const key = parseKeyFields(fields);
+        if (options.selects?.(key) === false) return;
         try {
           if (await exportKey(client, key, write)) keyCount++;
         } catch (error) {
@@ -129,7 +133,7 @@ const attemptsMax = 5;
 
 /**
  * Exports a key as one line, or a large collection as several. Returns false if the key no longer exists. If a collection changes between
- * two parts, its export restarts with the new version. On import, the later lines replace the earlier ones.
+ * two parts and the node can no longer read its version, the read restarts. Nothing is written before all parts of one version have been read.
  */
 export async function exportKey(
   client: RetryingClient,
@@ -139,6 +143,7 @@ export async function exportKey(
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     let etag: string | undefined;
     const filter = new ExpiredFieldFilter();
+    await using spool = new PartSpool();
     for (let firstIndex = 0; ;) {
       const reply = await readPart(client, key, { firstIndex, etag });
       if (reply.status === 404 && firstIndex === 0) return false;
@@ -152,8 +157,11 @@ export async function exportKey(
         { ...toKeyVersion(key, reply), firstIndex, isLast },
         currentTimeMs(reply),
       ))
-        await write(part);
-      if (isLast) return filter.hasContent;
+        await spool.add(part);
+      if (isLast) {
+        for await (const part of spool.parts()) await write(part);
+        return filter.hasContent;
+      }
       firstIndex = Number(lastIndex) + 1;
       etag = reply.headers.etag;
     }

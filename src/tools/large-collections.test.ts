@@ -15,7 +15,7 @@ import type { Collection } from '../frontends/values/collection-codec.ts';
 import { collectionToJson } from '../frontends/values/json-value.ts';
 import { decodeValue, openLargeValue, toStored, type RedisValue } from '../frontends/values/redis-value.ts';
 import { Stream } from '../frontends/values/streams/stream.ts';
-import { withPages } from '../replica/pages/tree-pages.ts';
+import { TreePages, withPages } from '../replica/pages/tree-pages.ts';
 import { readManifest } from './backup/backup-manifest.ts';
 import { exportKeys } from './export-keys.ts';
 import { toImportEntries, importKeys, type ImportResult } from './import-keys.ts';
@@ -165,6 +165,30 @@ test('all parts are of one version, though clients change the key meanwhile', as
   assert.equal((await request('GET', '/kv/list', { headers: next })).status, 206);
   const unknown = { ...next, 'if-match': '"5-0-n9.x"' };
   assert.equal((await request('GET', '/kv/list', { headers: unknown })).status, 412);
+});
+
+test('no part of a collection is exported if it is deleted before its last part is read', async (t) => {
+  const source = await start(t);
+  await write(source, new List(numbers.map(String)));
+  const send = Reflect.get(RetryingClient.prototype, 'send');
+  t.mock.method(
+    RetryingClient.prototype,
+    'send',
+    async function (this: RetryingClient, request: Parameters<typeof send>[0]) {
+      if (request.headers?.['if-match'] === undefined) return await send.call(this, request);
+      await source.request('DELETE', '/kv/list');
+      // The node no longer knows the version.
+      return await send.call(this, { ...request, headers: { ...request.headers, 'if-match': '"5-0-n9.x"' } });
+    },
+  );
+  assert.deepEqual(await exported(source, 0), []);
+});
+
+test('each part but the last asks the replicas to keep the version', async (t) => {
+  const source = await start(t);
+  await write(source, new List([...numbers, ...numbers].map(String)));
+  const { mock } = t.mock.method(TreePages.prototype, 'retain');
+  assert.deepEqual([(await exported(source, 1)).length, mock.callCount()], [3, 2]);
 });
 
 test('an import stops writing a collection that clients have changed, and reports it [slow]', async (t) => {

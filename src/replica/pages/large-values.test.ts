@@ -103,6 +103,32 @@ test('a replica that was away gets the pages that it missed, and only those', ()
     assert.equal(await lengthAt(node(3)), 2_020);
   }));
 
+test('a version stays readable on every node while its reader advances, and its pages are deleted afterwards [slow]', () =>
+  withSimCluster({ nodes: 4 }, async (harness) => {
+    const { node, world } = harness;
+    await append(node(1), numbersFrom(0, 1_000));
+    await world.sleep(second);
+    const disks = (): Promise<readonly number[]> =>
+      Promise.all([1, 2, 3, 4].map(async (number) => (await disk(harness, number)).pages));
+    const before = await disks();
+    // The reader's node is no replica of the key.
+    const reader = node(1 + before.indexOf(0));
+    const read = await reader.get({ key });
+    const emptied = {
+      mutation: { kind: 'put', value: Uint8Array.of(1), contentType: '' },
+      result: 0,
+    } as const;
+    reader.pagesOf(read)?.retain();
+    await node(1).update({ key, decide: () => emptied });
+    for (let count = 0; count < 3; count++) {
+      await world.sleep(20 * second);
+      reader.pagesOf(read)?.retain();
+    }
+    assert.deepEqual(await disks(), before);
+    await world.sleep(60 * second);
+    assert.deepEqual(await disks(), [0, 0, 0, 0]);
+  }));
+
 test('a replica with a slow disk waits for its own pages, and fetches none of them', () =>
   withSimCluster({}, async ({ node, machine, world }) => {
     await append(node(1), numbersFrom(0, 1_000));

@@ -19,6 +19,7 @@ import { LargeFetchLimiter } from '../requests/admission/large-fetch-limiter.ts'
 import { hedge } from '../requests/coordinator/hedged-calls.ts';
 import type { RegionPeers } from '../regions/region-peers.ts';
 import { PageCache } from './page-cache.ts';
+import { RetainedTrees } from './retained-trees.ts';
 import { openTreePages, type PageSources, type TreePages } from './tree-pages.ts';
 
 /** The maximum total size of the pages in one reply. Only unusually large pages reach this limit. */
@@ -45,12 +46,14 @@ export class PageExchange implements PageSources {
   readonly store: PageStore;
   readonly cache = new PageCache();
   readonly limits: PageLimits;
+  readonly retained: RetainedTrees;
   readonly #options: PageExchangeOptions;
   readonly #largeFetchLimiter = new LargeFetchLimiter();
 
   constructor(options: PageExchangeOptions) {
     this.#options = options;
     this.store = options.pageStore;
+    this.retained = new RetainedTrees(options.clock);
     this.limits = options.config.pageLimits ?? pageLimits;
   }
 
@@ -58,8 +61,16 @@ export class PageExchange implements PageSources {
     return openTreePages(record, this);
   }
 
+  /** Asks the tree's replicas to keep its dead pages for a while, and does not wait for them. */
+  retain(tree: TreeName): void {
+    const { placement, rpc } = this.#options;
+    for (const peer of placement.replicaIds(partitionOf(parseTreeToken(tree), placement.partitions)))
+      void this.#requestPages(peer, rpc, tree, []);
+  }
+
   /** Handles a peer's request for pages. The reply omits pages that this node does not have. Never rejects. */
   async handle({ tree, names }: Pick<GetPagesRequest, 'tree' | 'names'>): Promise<PagesReply> {
+    if (names.length === 0) this.retained.renew(tree);
     const records: StoredRecord[] = [];
     let bytes = 0;
     for (const id of names) {

@@ -91,6 +91,7 @@ function sweepOf(
     config: { timing: { ...defaultTiming, requestTimeoutMs: 100 } },
     observer: silentObserver,
     placement: { partitions: 16 },
+    pages: {},
     replica,
     siblingKeys: new SiblingKeys(),
     consensus: { settle: () => Promise.resolve(decided()) },

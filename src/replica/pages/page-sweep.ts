@@ -176,6 +176,7 @@ export class PageSweep {
       if (isRootOf(chosen, tree)) liveIds = await this.#completeness.listReachablePages(chosen);
     }
     if (liveIds === undefined) return 'next-sweep';
+    if (this.#nodeContext.pages.retained?.has(tree) === true) return 'next-sweep';
     const deletedCount = await this.#store.pages.deleteUnreferenced(tree, { liveIds, until });
     observer.count('pages.forgotten', deletedCount);
     return deletedCount > 0 ? 'next-sweep' : 'floor-raised';

@@ -58,6 +58,8 @@ export interface PageSources {
   readonly limits: PageLimits;
   /** Fetches pages that are not in the local store. The result omits unavailable pages. `valueBytes` is the size of the largest of them, if that holds a large value. */
   fetch(tree: TreeName, ids: readonly PageId[], valueBytes?: number): Promise<readonly StoredRecord[]>;
+  /** Delays the garbage collection of the tree. Absent where no garbage is collected. */
+  retain?(tree: TreeName): void;
 }
 
 /** The pages of a record whose value is a B+tree; undefined for any other record. */
@@ -140,6 +142,11 @@ export class TreePages implements PageSource {
     return record === undefined || record instanceof Promise
       ? undefined
       : decodePage(cache.put(this.name, record));
+  }
+
+  /** Keeps this version readable for a while, even if the value changes. */
+  retain(): void {
+    this.#sources.retain?.(this.name);
   }
 
   requestReadAhead(): void {

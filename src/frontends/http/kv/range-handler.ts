@@ -5,7 +5,8 @@
  *   POST  Content-Range: items 5000-9999/*     204 once the items are appended to the existing 5,000
  *
  * To read all parts from the same version, a client sends the first part's `ETag` in `If-Match`. This works even if the key changes,
- * because the node caches the B+tree roots of that version. If the node can no longer read the version, the reply is 412.
+ * because the node caches the B+tree roots of that version, and the replicas keep its pages while the read advances. If the node can no
+ * longer read the version, the reply is 412.
  *
  * A part without items has an asterisk for its range, followed by the number of items that precede it. It adds consumers and pending
  * entries to the groups of a stream.
@@ -128,7 +129,10 @@ export class RangeHandler {
     meter.reserveOrThrow(part.value.length);
     const body = eraseExpiredFields(part, this.#store.node.wallNow());
     if (part.end === size) this.#cachedVersions.delete(cacheKey);
-    else this.#cacheVersion(cacheKey, found);
+    else {
+      this.#cacheVersion(cacheKey, found);
+      pages?.retain();
+    }
     const headers = [...replicaHeaders(found), 'ETag', tag, 'Cache-Control', 'no-store'];
     if (expiresAtMs !== 0) headers.push('X-Expires-At', expiresAtMs);
     headers.push(...originalVersionHeaders(found.record));
