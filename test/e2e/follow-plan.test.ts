@@ -24,6 +24,8 @@ import { patientTiming } from './wait-timeout.ts';
 
 const limit = 8 * 1024 * 1024;
 const guide = readFileSync(join(repositoryRoot, 'docs/guides/migrating-from-redis.md'), 'utf8');
+/** Without a nodes file, the plan looks for no cluster. */
+const planAlone = ['--plan', '--config', 'missing.json'];
 
 interface Report {
   readonly refused: readonly { readonly database: number; readonly key: string }[];
@@ -51,14 +53,7 @@ async function startSource(
 }
 
 async function plan(url: string, expectedCode: number): Promise<Report> {
-  const { code, stdout, stderr } = await runCommand([
-    'follow',
-    url,
-    '--plan',
-    '--json',
-    '--config',
-    'missing.json',
-  ]);
+  const { code, stdout, stderr } = await runCommand(['follow', url, ...planAlone, '--json']);
   assert.equal(code, expectedCode, stdout + stderr);
   return JSON.parse(stdout) as Report;
 }
@@ -153,7 +148,7 @@ describe('follow --plan', { skip: withoutReferenceRedis() }, () => {
     const { redis, url, address } = await startSource(context);
     await redis.pipeline().swapdb(1, 2).swapdb(1, 2).memory('DOCTOR').flushdb().get('a').exec();
     await plan(url, 1);
-    const { code, stdout } = await runCommand(['follow', url, '--plan', '--skip']);
+    const { code, stdout } = await runCommand(['follow', url, ...planAlone, '--skip']);
     assert.equal(code, 0);
     assert.deepEqual(stdout.match(/(?<=^ {2}).* calls?$/gm), [
       'SWAPDB: 2 calls',
@@ -162,13 +157,13 @@ describe('follow --plan', { skip: withoutReferenceRedis() }, () => {
     ]);
     assert.match(stdout, /"redisFlush": true/);
     await redis.config('SET', 'requirepass', 'secret');
-    assert.match((await runCommand(['follow', address, '--plan'])).stderr, /Set REDISCLI_AUTH/);
+    assert.match((await runCommand(['follow', address, ...planAlone])).stderr, /Set REDISCLI_AUTH/);
   });
 
   test('does not report its own commands, never starts a sync, and says what it may not check', async (context) => {
     const { redis, url } = await startSource(context);
     const report = async (): Promise<string> => {
-      const { code, stdout } = await runCommand(['follow', url, '--plan']);
+      const { code, stdout } = await runCommand(['follow', url, ...planAlone]);
       assert.equal(code, 0);
       return stdout;
     };
@@ -187,7 +182,7 @@ describe('follow --plan', { skip: withoutReferenceRedis() }, () => {
   test("advises the guide's ACL rules for follow, and notices each one that is missing", async (context) => {
     const { redis, url } = await startSource(context);
     const [, rules = ''] = /^\| `follow` \| `(.*)`/m.exec(guide) ?? [];
-    assert.ok((await runCommand(['follow', url, '--plan'])).stdout.includes(`ACL rules ${rules}\n`));
+    assert.ok((await runCommand(['follow', url, ...planAlone])).stdout.includes(`ACL rules ${rules}\n`));
     const { hostname: host, port } = new URL(url);
     using client = await RedisClient.connect({ address: { host, port: Number(port) } });
     for (const missing of [...rules.split(' '), undefined]) {
@@ -217,7 +212,7 @@ describe('follow --plan', { skip: withoutReferenceRedis() }, () => {
       'PSYNC',
       '',
     );
-    const { stdout } = await runCommand(['follow', address, '--plan']);
+    const { stdout } = await runCommand(['follow', address, ...planAlone]);
     assert.ok(stdout.includes(`replica of:\n  ${master.address}\n`), stdout);
     assert.match(stdout, /no command PSYNC\n.*\n.*\n.* import dump.rdb/);
   });
@@ -239,7 +234,7 @@ describe('follow --plan', { skip: withoutReferenceRedis() }, () => {
     await eventually(() => redis.set('b', 1));
     await redis.config('RESETSTAT');
     for (const { code, stdout } of [
-      await runCommand(['follow', ...args, '--plan']),
+      await runCommand(['follow', ...args, ...planAlone]),
       await followUntilCaughtUp(args),
       await runCommand(['follow', ...args, '--check']),
     ])
@@ -270,7 +265,7 @@ describe('follow --plan', { skip: withoutReferenceRedis() }, () => {
       );
       const [port = 0] = await findFreePorts(1);
       await redis.config('SET', 'tls-port', port);
-      const args = ['follow', `rediss://127.0.0.1:${port}`, '--plan'];
+      const args = ['follow', `rediss://127.0.0.1:${port}`, ...planAlone];
       for (const name of [[], ['--tls-name', 'other']])
         assert.match(
           (await runCommand([...args, '--cacert', cert, ...name])).stderr,
@@ -308,7 +303,7 @@ describe('follow --plan', { skip: withoutReferenceRedis() }, () => {
       ['far:mails:', 'mixed:orders:'],
     );
     assert.match(
-      (await runCommand(['follow', url, '--plan'])).stdout,
+      (await runCommand(['follow', url, ...planAlone])).stdout,
       /lives on N nodes.*cannot be a cache.*\n"restore --merge" into a new cluster/,
     );
   });
@@ -323,7 +318,7 @@ describe('follow --plan', { skip: withoutReferenceRedis() }, () => {
     const [port = 0] = await findFreePorts(1);
     await redis.config('SET', 'tls-port', port);
     const attempt = async (...args: readonly string[]): Promise<string> => {
-      const { stdout, stderr } = await runCommand(['follow', '--plan', ...args]);
+      const { stdout, stderr } = await runCommand(['follow', ...planAlone, ...args]);
       return stdout + stderr;
     };
     const withoutTls = attempt(`rediss://${plain}`);

@@ -13,25 +13,35 @@ import { formatLine } from '../../tools/json-line.ts';
 import { throwIfUnfinished, runLongTask, type LongTask } from '../../tools/long-task.ts';
 import { RetryingClient } from '../../tools/retrying-client.ts';
 import { CommandWriter } from '../../tools/redis-migration/command-writer.ts';
+import {
+  encodeEmptying,
+  findCommonPrefix,
+  toServerStoredKey,
+} from '../../tools/redis-migration/export-scope.ts';
+import { KeyScope, type ScopeOptions } from '../../tools/redis-migration/key-scope.ts';
+import { withScopeOptions } from '../options/scope-options.ts';
 import { clientCommand, chooseTarget, type ClientOptions } from '../options/client-command.ts';
 import { withExamples, withPrivateFiles } from '../options/command-options.ts';
 
-interface ExportOptions extends ClientOptions {
-  readonly prefix: string;
+interface ExportOptions extends ClientOptions, ScopeOptions {
+  readonly replace?: boolean;
   readonly from?: string;
   readonly json?: boolean;
   readonly format: 'json' | 'resp';
 }
 
 export const exportCommand = withExamples(
-  withPrivateFiles(clientCommand('export'))
+  withScopeOptions(withPrivateFiles(clientCommand('export')))
     .description('write all keys and values as JSON Lines, to a new file or the standard output')
     .argument('[file]', 'the file to create; - or no file for the standard output')
-    .option('--prefix <text>', 'only keys with this prefix', '')
     .addOption(
       new Option('--format <format>', 'JSON Lines, or Redis commands for redis-cli --pipe')
         .choices(['json', 'resp'])
         .default('json'),
+    )
+    .option(
+      '--replace',
+      'with --format resp: begin with commands that delete the keys of --db and --prefix in Redis, or else all its keys',
     )
     .option('--from <cursor>', 'resume an interrupted export, appending to the file')
     .option('--json', 'with a file: print the counts as one JSON object, for scripts')
@@ -40,6 +50,10 @@ export const exportCommand = withExamples(
     ['export keys.jsonl', ''],
     ['export --prefix cart/ | gzip > carts.jsonl.gz', ''],
     ['export --format resp | redis-cli --pipe', 'into a Redis server'],
+    [
+      'export back.resp --format resp --replace --db 0:3',
+      'database 3, to replace database 0 of a Redis server',
+    ],
   ],
 );
 
@@ -50,27 +64,62 @@ async function exportAll(name: string | undefined, options: ExportOptions): Prom
   if (options.from !== undefined && !/^[0-9a-f]{16}$/i.test(options.from)) {
     throw new UsageFailure('--from must be the cursor that an interrupted export printed.');
   }
+  if (options.replace === true && (file === undefined || options.format !== 'resp'))
+    throw new UsageFailure(
+      '--replace needs --format resp and a file, so that Redis is emptied only after the export has succeeded.',
+    );
   await runLongTask((task) => runExport(task, file, options));
 }
 
+/** The keys to export. `rename` gives a stored key's name in the export, or undefined to leave the key out. */
+function selectKeys(options: ExportOptions): {
+  readonly prefix: string;
+  readonly rename: (key: Uint8Array) => Uint8Array | undefined;
+} {
+  const { db, prefix: prefixes = [''], replace } = options;
+  if (db !== undefined || replace === true) {
+    const scope = KeyScope.parse(options);
+    return { prefix: findCommonPrefix(scope), rename: (key) => toServerStoredKey(key, scope) };
+  }
+  // Without a database, a prefix applies to stored keys, so it may also be that of a database, such as `@db1/`.
+  const starts = prefixes.map((text) => Buffer.from(text));
+  return {
+    prefix: prefixes.length === 1 ? prefixes.join('') : '',
+    rename: (key) => (starts.some((start) => start.equals(key.subarray(0, start.length))) ? key : undefined),
+  };
+}
+
 async function runExport(task: LongTask, file: string | undefined, options: ExportOptions): Promise<void> {
+  const { prefix, rename } = selectKeys(options);
   using client = new RetryingClient(await chooseTarget(options));
-  const { prefix, from } = options;
+  const { from } = options;
   await using output =
     file === undefined ? undefined : await ExportFile.open(file, { isResumed: from !== undefined });
   const respWriter = new CommandWriter();
-  const write = async (part: ExportedPart): Promise<void> => {
-    const text = options.format === 'resp' ? respWriter.encode(part) : formatLine(part);
-    await (output?.write(text) ?? writeToStdout(text)).catch((error: unknown) => {
+  const writeText = async (
+    text: string | Uint8Array,
+    { isWhole }: { readonly isWhole: boolean },
+  ): Promise<void> => {
+    await (output?.write(text, { isWhole }) ?? writeToStdout(text)).catch((error: unknown) => {
       throw new CommandFailure(`Cannot write to ${file ?? 'the standard output'}: ${describeCause(error)}`);
     });
   };
+  let unfinishedCount = 0;
+  const write = async (storedPart: ExportedPart): Promise<void> => {
+    const part = { ...storedPart, key: rename(storedPart.key) ?? storedPart.key };
+    const text = options.format === 'resp' ? respWriter.encode(part) : formatLine(part);
+    unfinishedCount += Number((part.firstIndex ?? 0) === 0) - Number(part.isLast);
+    await writeText(text, { isWhole: unfinishedCount === 0 });
+  };
+  if (options.replace === true && from === undefined)
+    await writeText(encodeEmptying(KeyScope.parse(options)), { isWhole: true });
   let failedCount = 0;
   const onRefused = (key: Uint8Array, reason: string): void => {
     failedCount++;
     printDiagnostic(`${JSON.stringify(toPropertyName(key))}: ${reason}`);
   };
-  const result = await exportKeys({ client, task, prefix, from, onRefused, write });
+  const selects = (key: Uint8Array): boolean => rename(key) !== undefined;
+  const result = await exportKeys({ client, task, prefix, selects, from, onRefused, write });
   // Stop silently if a downstream program such as `head` has closed the pipe.
   if (!isStdoutOpen()) return;
   const { keyCount, isPartial, wasMigrating, next } = result;
@@ -97,6 +146,10 @@ async function runExport(task: LongTask, file: string | undefined, options: Expo
     );
   }
   throwIfUnfinished(result);
+  if (options.replace === true && (isPartial || wasMigrating))
+    throw new CommandFailure(
+      'Keys may be missing from the export, and loading it would delete them in Redis.',
+    );
   if (failedCount > 0)
     throw new CommandFailure(`${failedCount} keys could not be read, and are not in the export.`);
 }

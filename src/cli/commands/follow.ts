@@ -1,5 +1,6 @@
 /** `mini-dynamo follow <url>`: replicates a Redis server into a running cluster: first all keys, then every change. */
 
+import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -11,6 +12,13 @@ import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { jsonOption, printJson, printText, type JsonOptions } from '../options/json-option.ts';
 import { printDiagnostic } from '../../program/terminal.ts';
 import { runLongTask, type LongTask } from '../../tools/long-task.ts';
+import { CheckpointStore } from '../../tools/redis-migration/checkpoint-store.ts';
+import { listCollisions } from '../../tools/redis-migration/collisions.ts';
+import { judgeFollow } from '../../tools/redis-migration/follow-verdict.ts';
+import { KeyScope, type ScopeOptions } from '../../tools/redis-migration/key-scope.ts';
+import { KeySource } from '../../tools/redis-migration/key-source.ts';
+import type { MigrationPlan } from '../../tools/redis-migration/plan/migration-plan.ts';
+import { withScopeOptions } from '../options/scope-options.ts';
 import { describeShard, toShardJson } from '../../tools/redis-migration/cluster-shard.ts';
 import { compareStores, findComparedShard } from '../../tools/redis-migration/compare-stores.ts';
 import { DatabaseClients } from '../../tools/redis-migration/database-clients.ts';
@@ -29,7 +37,7 @@ import { clientCommand, chooseTarget, type ClientOptions } from '../options/clie
 import { withExamples, withPrivateFiles } from '../options/command-options.ts';
 import { formatMigrationPlan, isPlanClear, toMigrationPlanJson } from '../output/migration-plan-text.ts';
 
-interface FollowCommandOptions extends ClientOptions, JsonOptions {
+interface FollowCommandOptions extends ClientOptions, JsonOptions, ScopeOptions {
   readonly plan?: boolean;
   readonly check?: boolean;
   readonly delete?: boolean;
@@ -46,7 +54,7 @@ interface FollowCommandOptions extends ClientOptions, JsonOptions {
 const printedKeysMax = 1_000;
 
 export const followCommand = withExamples(
-  withPrivateFiles(clientCommand('follow'))
+  withScopeOptions(withPrivateFiles(clientCommand('follow')))
     .description('replicate a running Redis or Valkey server into the cluster until Ctrl+C')
     .argument(
       '<server>',
@@ -61,13 +69,16 @@ export const followCommand = withExamples(
     .option('--check', 'compare the server with the cluster instead of replicating; both can stay in use')
     .option(
       '--delete',
-      'delete keys that exist in the cluster but not on the server; use only if the cluster holds no other data',
+      'delete keys that exist in the cluster but not on the server, within --db and --prefix',
     )
     .option(
       '--accept-loss',
-      'allow data loss: overwrite or delete keys even if the cluster may hold the only copy, for example after the server was flushed or rolled back',
+      'allow data loss: overwrite or delete keys even if the cluster may hold the only copy: keys that follow has not written, or after the server was flushed or rolled back',
     )
-    .option('--skip', 'exit 0 even if some keys differ or could not be written, or the plan has findings')
+    .option(
+      '--skip',
+      'exit 0 even if some keys differ or could not be written, or the plan has findings; go on after a command that crosses the scope',
+    )
     .option('--folder <folder>', 'temporary folder for the RDB snapshot of the server', tmpdir())
     .option('--cacert <file>', 'the CA certificate to verify the Redis server with')
     .option('--tls-name <name>', 'the name in the certificate of the Redis server, if it is not the host')
@@ -75,16 +86,29 @@ export const followCommand = withExamples(
     .option('--key <file>', 'the private key of the client certificate')
     .addOption(jsonOption())
     .action((server: RedisServer, options: FollowCommandOptions) =>
-      runLongTask((task) =>
-        chooseAction(options)(task, withCertificates({ ...server, isSource: true }, options), options),
-      ),
+      runLongTask(async (task) => {
+        const source = withCertificates({ ...server, isSource: true }, options);
+        if (options.prefix !== undefined && options.db === undefined) await requireOnlyDatabaseZero(source);
+        await chooseAction(options)(task, source, options);
+      }),
     ),
   [
     ['follow redis://old:6379 --plan', 'report what would not move; needs no cluster'],
     ['follow redis://old:6379 --delete', 'into an empty cluster, in the folder of its nodes.json'],
+    ['follow redis://other:6379 --db 0:3 --delete', 'database 0 of a second server, into database 3'],
     ['follow redis://old:6379 --check', 'verify that both have the same data'],
   ],
 );
+
+/** A prefix alone selects keys in database 0. Keys of the same prefix in another database must not be left behind unnoticed. */
+async function requireOnlyDatabaseZero(source: RedisServer): Promise<void> {
+  using server = new DatabaseClients(source);
+  const databases = [...(await new KeySource(server).fetchKeyCounts()).keys()];
+  if (databases.some((database) => database !== 0))
+    throw new UsageFailure(
+      `The server has keys in the databases ${databases.join(', ')}. Add --db for each one in which --prefix applies.`,
+    );
+}
 
 function chooseAction(options: FollowCommandOptions): typeof followServer {
   if (options.plan === true) return reportPlan;
@@ -94,11 +118,40 @@ function chooseAction(options: FollowCommandOptions): typeof followServer {
 async function reportPlan(task: LongTask, server: RedisServer, options: FollowCommandOptions): Promise<void> {
   // The plan needs the table of all Redis commands, which loads slowly.
   const { planMigration } = await import('../../tools/redis-migration/plan/migration-plan.ts');
-  const plan = await planMigration(server, { task, sleep });
+  const plan = await addCollisions(
+    await planMigration(server, { task, sleep }, KeyScope.parse(options)),
+    server,
+    options,
+  );
   printText(options, formatMigrationPlan(plan));
   printJson(options, toMigrationPlanJson(plan));
   if (!isPlanClear(plan) && options.skip !== true)
     throw new CommandFailure('Some commands or keys would not move, or could not be checked.');
+}
+
+/** Compares the server with the cluster, if there is one yet. */
+async function addCollisions(
+  plan: MigrationPlan,
+  source: RedisServer,
+  options: FollowCommandOptions,
+): Promise<MigrationPlan> {
+  if (options.addr === undefined && !existsSync(options.config)) return plan;
+  using server = new DatabaseClients(source, KeyScope.parse(options));
+  try {
+    using node = await NodeClients.open(nodeOptions(options));
+    const checkpointStore = new CheckpointStore(node, source.address, server.scope);
+    await checkpointStore.read();
+    return { ...plan, collisions: await listCollisions({ server, node, checkpointStore }) };
+  } catch (error) {
+    if (!(error instanceof CommandFailure || error instanceof UsageFailure)) throw error;
+    return {
+      ...plan,
+      unchecked: new Map([
+        ...plan.unchecked,
+        ['collisions with keys of the cluster', error.message.split('\n')[0] ?? ''],
+      ]),
+    };
+  }
 }
 
 async function followServer(
@@ -106,59 +159,31 @@ async function followServer(
   server: RedisServer,
   options: FollowCommandOptions,
 ): Promise<void> {
-  const {
-    copiedCount,
-    refused: refusedKeys,
-    extraCount,
-    lost: lostKeys,
-    isSynced,
-    unresponsiveMs,
-    shard,
-  } = await follow({
+  const skips = options.skip === true;
+  const result = await follow({
     ...nodeOptions(options),
     ...{ server, task, folder: options.folder },
+    scope: KeyScope.parse(options),
     deleteExtra: options.delete === true,
     acceptLoss: options.acceptLoss === true,
+    allowsCrossing: skips,
   });
-  const [firstLost] = lostKeys;
-  const isStreamCopied = isSynced && firstLost === undefined && unresponsiveMs === 0;
-  const isCaughtUp = isStreamCopied && refusedKeys.size === 0 && (extraCount === 0 || options.skip === true);
-  printText(
-    options,
-    `${copiedCount} keys copied. ${isCaughtUp ? 'The cluster has caught up with the server.' : ''}`.trimEnd(),
-  );
+  const { copiedCount, deletedCount, refused, extraCount, shard } = result;
+  const { isCaughtUp, isSuccess, problems } = judgeFollow(result, { skips });
+  const counts = `${copiedCount} keys copied${deletedCount === 0 ? '' : `, ${deletedCount} deleted`}.`;
+  printText(options, isCaughtUp ? `${counts} The cluster has caught up with the server.` : counts);
   if (shard !== undefined) printText(options, describeShard(shard));
   printJson(options, {
     copied: copiedCount,
-    // Scripts that pass `--skip` rely on this field, so it ignores the keys in `refused`.
-    caught_up: isStreamCopied,
+    deleted: deletedCount,
+    caught_up: isCaughtUp,
     extra: extraCount,
-    refused: [...refusedKeys].map(([keyId, reason]) => ({ ...toKeyJson(decodeKeyId(keyId)), reason })),
+    refused: [...refused].map(([keyId, reason]) => ({ ...toKeyJson(decodeKeyId(keyId)), reason })),
     shard: toShardJson(shard),
   });
-  if (!isSynced)
-    throw new CommandFailure(
-      'Interrupted before all keys were copied. Run the same command to resume or start over.',
-    );
-  if (unresponsiveMs > 0) {
-    const seconds = Math.round(unresponsiveMs / 1000);
-    throw new CommandFailure(
-      `The server has not responded for ${seconds} s. Writes that it accepted in that time are missing.`,
-    );
-  }
-  const problems = [
-    ...(firstLost === undefined
-      ? []
-      : [
-          `Some copied keys, such as ${firstLost}, are now missing from the cluster. Run the same command to copy all keys again.`,
-        ]),
-    ...(refusedKeys.size === 0 ? [] : [`${refusedKeys.size} keys could not be written.`]),
-    ...(extraCount === 0 ? [] : [`${extraCount} keys exist in the cluster but not on the server.`]),
-  ];
-  for (const [keyId, reason] of refusedKeys) printDiagnostic(`${formatKeyId(keyId)}: ${reason}`);
-  if (problems.length === 0) return;
-  if (options.skip !== true) throw new CommandFailure(problems.join(' '));
-  printDiagnostic(problems.join(' '));
+  for (const [keyId, reason] of refused) printDiagnostic(`${formatKeyId(keyId)}: ${reason}`);
+  if (!isSuccess) throw new CommandFailure(problems.join(' '));
+  if (problems.length > 0) printDiagnostic(problems.join(' '));
 }
 
 function nodeOptions(options: ClientOptions): NodeOptions {
@@ -166,7 +191,7 @@ function nodeOptions(options: ClientOptions): NodeOptions {
 }
 
 async function check(task: LongTask, source: RedisServer, options: FollowCommandOptions): Promise<void> {
-  using server = new DatabaseClients(source);
+  using server = new DatabaseClients(source, KeyScope.parse(options));
   using cluster = await NodeClients.open(nodeOptions(options));
   const shard = await findComparedShard(server);
   const differences: object[] = [];

@@ -3,11 +3,12 @@
 import { escapeControls } from '../../frontends/http/monitoring/quote-text.ts';
 import { formatCommandLine } from '../../program/command-line.ts';
 import { describeShard, toShardJson } from '../../tools/redis-migration/cluster-shard.ts';
+import { scopeAdvice } from '../../tools/redis-migration/collisions.ts';
 import type { MigrationPlan } from '../../tools/redis-migration/plan/migration-plan.ts';
 import { defaultGroups } from '../../tools/redis-migration/plan/queue-groups.ts';
 import { followAclRules } from '../../tools/redis-migration/plan/source-settings.ts';
 import type { UsedCommand } from '../../tools/redis-migration/plan/used-commands.ts';
-import { decodeKeyId, formatKeyId, toKeyJson } from '../../tools/redis-migration/store-keys.ts';
+import { decodeKeyId, formatKey, formatKeyId, toKeyJson } from '../../tools/redis-migration/store-keys.ts';
 import {
   adviseOnAdminCommands,
   adviseOnEvents,
@@ -16,12 +17,20 @@ import {
   flushAdvice,
 } from './migration-advice.ts';
 
+const listedCollisionsMax = 1_000;
+
 /**
  * Whether all commands and keys were read, and would move. This decides the exit code. The other findings do not, since they may be
  * harmless: monitoring sends privileged commands, a module may be unused, and hosted services hide their settings.
  */
-export function isPlanClear({ unsupported, flushes, refusedCount, unread }: MigrationPlan): boolean {
-  return unsupported.length + flushes.length + refusedCount + unread.size === 0;
+export function isPlanClear({
+  unsupported,
+  flushes,
+  refusedCount,
+  unread,
+  collisions = [],
+}: MigrationPlan): boolean {
+  return unsupported.length + flushes.length + refusedCount + unread.size + collisions.length === 0;
 }
 
 export function formatMigrationPlan(plan: MigrationPlan): string {
@@ -68,6 +77,8 @@ export function toMigrationPlanJson(plan: MigrationPlan): object {
     modules: plan.modules,
     refused_count: plan.refusedCount,
     refused: Array.from(plan.refused, ([keyId, reason]) => ({ ...toKeyJson(decodeKeyId(keyId)), reason })),
+    collision_count: plan.collisions?.length ?? null,
+    collisions: plan.collisions?.slice(0, listedCollisionsMax).map(toKeyJson) ?? null,
     groups: plan.groups,
     ungrouped: Array.from(plan.ungrouped, ([prefix, reason]) => ({ prefix, reason })),
     unread: Array.from(plan.unread, ([subject, reason]) => ({ subject, reason })),
@@ -130,6 +141,7 @@ function formatSettings({ eventFlags, eviction }: MigrationPlan): readonly strin
 
 function formatData(plan: MigrationPlan): readonly string[] {
   const unlistedCount = plan.refusedCount - plan.refused.size;
+  const { collisions = [] } = plan;
   return [
     ...formatSection(
       'Modules',
@@ -140,6 +152,16 @@ function formatData(plan: MigrationPlan): readonly string[] {
       ...Array.from(plan.refused, ([keyId, reason]) => `${formatKeyId(keyId)}: ${reason}`),
       ...(unlistedCount > 0 ? [`and ${unlistedCount} more`] : []),
     ]),
+    ...formatSection(
+      'Keys that the cluster has too, with another value',
+      [
+        ...collisions.slice(0, listedCollisionsMax).map(formatKey),
+        ...(collisions.length > listedCollisionsMax
+          ? [`and ${collisions.length - listedCollisionsMax} more`]
+          : []),
+      ],
+      scopeAdvice,
+    ),
   ];
 }
 

@@ -4,6 +4,8 @@
  * run a full sync, which overwrites those keys.
  */
 
+import { createHash } from 'node:crypto';
+
 import * as z from 'zod';
 
 import { compareDots, type Dot } from '../../core/record/dot.ts';
@@ -14,8 +16,9 @@ import { keyPath } from '../../program/api-client/node-client.ts';
 import { parseReply } from '../../program/api-client/reply-fields.ts';
 import { forEachConcurrently, KeyRefusedError } from '../retrying-client.ts';
 import { writeVersion } from '../version-writer.ts';
+import type { KeyScope } from './key-scope.ts';
 import type { NodeClients } from './node-clients.ts';
-import { isStorable, toValidStoredKey, type RedisKey } from './store-keys.ts';
+import { encodeKeyId, isStorable, toValidStoredKey, type RedisKey } from './store-keys.ts';
 
 const checkpointSchema = z.object({
   /** The replication id to which the offset belongs. */
@@ -36,6 +39,10 @@ const checkpointSchema = z.object({
   refused: z.array(z.string()).optional(),
   /** Whether the cluster has keys that do not exist on the server. */
   hasExtra: z.boolean().optional(),
+  /** The ids of some keys that other clients have created in the cluster. The follower must not write them. */
+  foreign: z.array(z.string()).optional(),
+  /** Whether a snapshot was being loaded. The position is then invalid, but its time still tells which keys the follower has written. */
+  isLoading: z.boolean().optional(),
   /** Whether the follower stopped cleanly, so that it wrote nothing after saving this position. */
   isEnd: z.boolean().optional(),
 });
@@ -51,10 +58,15 @@ export class CheckpointStore {
   readonly #key: Buffer;
   readonly #clients: NodeClients;
   #checkpointVersion: Dot | undefined;
+  /** The result of the last `read`. */
+  #saved: FollowerCheckpoint | undefined;
 
-  constructor(clients: NodeClients, server: Address) {
+  constructor(clients: NodeClients, server: Address, scope: KeyScope) {
     this.#clients = clients;
-    this.#key = Buffer.concat([internalPrefix, Buffer.from(`follow/${formatAddress(server)}`)]);
+    const suffix = scope.isWhole
+      ? ''
+      : `/${createHash('sha256').update(scope.id).digest('hex').slice(0, 16)}`;
+    this.#key = Buffer.concat([internalPrefix, Buffer.from(`follow/${formatAddress(server)}${suffix}`)]);
   }
 
   async read(): Promise<FollowerCheckpoint | undefined> {
@@ -62,7 +74,16 @@ export class CheckpointStore {
     const { status, headers, body } = await this.#clients.withFailover(({ client }) => client.send(request));
     if (status !== 200) return undefined;
     this.#checkpointVersion = parseLatestEntityTag(headers.etag ?? '');
-    return parseReply(body, checkpointSchema);
+    this.#saved = parseReply(body, checkpointSchema);
+    return this.#saved;
+  }
+
+  /** Returns those of the cluster's keys that the run which saved the position has not written. Without a position, these are all keys. */
+  async selectForeign(keys: readonly RedisKey[]): Promise<readonly RedisKey[]> {
+    if (this.#saved === undefined) return keys;
+    const listedIds = new Set(this.#saved.foreign);
+    const overwritten = new Set((await this.findDivergedKeys(keys, this.#saved)).overwritten);
+    return keys.filter((key) => overwritten.has(key) || listedIds.has(encodeKeyId(key)));
   }
 
   /** Saves the position. Throws `KeyRefusedError` if the cluster rejects the write. */
@@ -73,13 +94,12 @@ export class CheckpointStore {
     });
   }
 
-  async delete(): Promise<void> {
+  /** Like `write`, but fails over until a node replies, because the previous position must not survive. */
+  async replace(checkpoint: FollowerCheckpoint): Promise<void> {
     try {
-      await this.#clients.withFailover(({ client }) =>
-        writeVersion(client, { key: this.#key, value: undefined }),
-      );
+      await this.#clients.withFailover(() => this.write(checkpoint));
     } catch (error) {
-      // A cluster that rejects the delete would also have rejected the write, so there is no position to delete.
+      // A cluster that rejects this write has also rejected the earlier ones, so it has no position.
       if (!(error instanceof KeyRefusedError)) throw error;
     }
   }

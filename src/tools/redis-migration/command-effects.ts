@@ -4,10 +4,12 @@
  */
 
 import { databaseCount } from '../../frontends/redis/databases/database.ts';
+import { CommandFailure } from '../../program/command-failure.ts';
 import { findChangedElements, type ChangedElements } from './changed-elements.ts';
 import type { DatabaseClients } from './database-clients.ts';
 import { RedisError, type RedisReply } from './resp.ts';
-import type { RedisKey } from './store-keys.ts';
+import type { KeyScope } from './key-scope.ts';
+import { formatKey, type RedisKey } from './store-keys.ts';
 
 interface KeyPositions {
   readonly first: number;
@@ -27,9 +29,56 @@ export type CommandEffect =
       readonly elements?: ChangedElements | undefined;
     }
   /** Any key in these databases may have changed. */
-  | { readonly databases: readonly number[] }
+  | { readonly databases: readonly number[]; readonly isSwap?: boolean }
   | 'libraries';
 
+/** A command has used keys both inside and outside the scope, so the application does not keep to the scope. */
+export class ScopeCrossedError extends CommandFailure {
+  constructor(
+    command: Buffer | undefined,
+    { inside, outside }: { readonly inside: string; readonly outside: string },
+  ) {
+    super(
+      `The server ran ${String(command).toUpperCase()} on ${inside}, which is in the scope, and on ${outside}, which is not.\n` +
+        'Such a command cannot work once only the scope has moved. Widen the scope, or add --skip to go on with the keys in the scope.',
+    );
+  }
+}
+
+/** Restricts a command's effect to the scope, and renumbers its databases. `crossing` is set if the effect has parts on both sides. */
+export function restrictToScope(
+  effect: CommandEffect,
+  scope: KeyScope,
+): {
+  readonly effect: CommandEffect;
+  readonly crossing?: { readonly inside: string; readonly outside: string };
+} {
+  if (scope.isWhole) return { effect };
+  if (effect === 'libraries') return { effect: { keys: [] } };
+  if ('databases' in effect) {
+    const databases = effect.databases.flatMap((database) => scope.toClusterDatabase(database) ?? []);
+    const [inside, outside] = [true, false].map((isInside) =>
+      effect.databases.find((database) => scope.databases?.has(database) === isInside),
+    );
+    if (inside === undefined) return { effect: { keys: [] } };
+    if (outside === undefined || effect.isSwap !== true) return { effect: { databases } };
+    return {
+      effect: { databases },
+      crossing: { inside: `database ${inside}`, outside: `database ${outside}` },
+    };
+  }
+  const keys = effect.keys.flatMap((key) => scope.toClusterKey(key) ?? []);
+  const [inside, outside] = [true, false].map((isInside) =>
+    effect.keys.find((key) => (scope.toClusterKey(key) !== undefined) === isInside),
+  );
+  if (inside === undefined || outside === undefined) return { effect: { ...effect, keys } };
+  return {
+    effect: { ...effect, keys },
+    crossing: { inside: formatKey(inside), outside: formatKey(outside) },
+  };
+}
+
+/** Resolves effects with the server's database numbers. */
 export class CommandEffectResolver {
   readonly #serverClients: DatabaseClients;
   readonly #keyPositions: ReadonlyMap<string, KeyPositions>;
@@ -61,7 +110,7 @@ export class CommandEffectResolver {
     if (name === 'flushall') return { databases: Array.from({ length: databaseCount }, (_, index) => index) };
     if (name === 'flushdb') return { databases: [this.database] };
     if (name === 'function') return 'libraries';
-    if (name === 'swapdb') return { databases: [Number(args[1]), Number(args[2])] };
+    if (name === 'swapdb') return { databases: [Number(args[1]), Number(args[2])], isSwap: true };
     const positions =
       this.#keyPositions.get(`${name}|${String(args[1]).toLowerCase()}`) ?? this.#keyPositions.get(name);
     if (positions === undefined || keylessCommands.has(name)) return { keys: [] };

@@ -99,7 +99,7 @@ export async function compareStores(options: CompareOptions): Promise<Comparison
       await forEachConcurrently(keys, compare);
     }
   }
-  for await (const keys of scanClusterKeys(cluster)) {
+  for await (const keys of scanClusterKeys(cluster, server.scope)) {
     checkInterrupted();
     await forEachConcurrently(await withRetries(() => stores.source.findMissing(keys)), compare);
   }
@@ -119,14 +119,35 @@ export async function compareStores(options: CompareOptions): Promise<Comparison
   return { equal: comparedCount - mismatches.length, different: different.length, inconclusive };
 }
 
+/** Whether both stores have the key, with different values. Expiry times are ignored. */
+export async function hasOtherValue(key: RedisKey, { source, cluster }: Stores): Promise<boolean> {
+  try {
+    const [expected, actual] = await readBothStates(key, { source, cluster });
+    const isEqual = expected.contentType === actual.contentType && expected.hash === actual.hash;
+    return expected.exists && actual.exists && !isEqual;
+  } catch (error) {
+    if (error instanceof KeyMovedError) return false;
+    // A value that cannot be decoded is not known to be equal.
+    if (error instanceof StoreError) return true;
+    throw error;
+  }
+}
+
+function readBothStates(
+  key: RedisKey,
+  { source, cluster }: Stores,
+): Promise<readonly [server: KeyState, cluster: KeyState]> {
+  return Promise.all([
+    withRetries(() => readKeyState(key, source)),
+    cluster.withFailover(({ redisClients }) => readKeyState(key, new KeySource(redisClients))),
+  ]);
+}
+
 /** Whether the cluster's value matches the server's current value, or any value seen on the server since the first comparison. */
 async function compareAndRecord(mismatch: Mismatch, { source, cluster }: Stores): Promise<boolean> {
   const { key, observedStates } = mismatch;
   try {
-    const [expected, actual] = await Promise.all([
-      withRetries(() => readKeyState(key, source)),
-      cluster.withFailover(({ redisClients }) => readKeyState(key, new KeySource(redisClients))),
-    ]);
+    const [expected, actual] = await readBothStates(key, { source, cluster });
     if (observedStates.every((state) => describeDifference(state, expected) !== undefined))
       observedStates.push(expected);
     mismatch.difference = describeDifference(expected, actual) ?? '';

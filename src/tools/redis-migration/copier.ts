@@ -11,7 +11,7 @@ import { KeyRefusedError, KeyUnavailableError } from '../retrying-client.ts';
 import { copyElements } from './changed-elements.ts';
 import type { DatabaseClients } from './database-clients.ts';
 import { UnconfirmedLossError, type ExtraKeyFinder } from './extra-keys.ts';
-import { copyKey, type KeySource } from './key-source.ts';
+import { copyKey, type CopyOutcome, type KeySource } from './key-source.ts';
 import { scanServerKeys } from './scan-keys.ts';
 import type { NodeClients } from './node-clients.ts';
 import { PendingKeys, type PendingKey, type StreamPosition } from './pending-keys.ts';
@@ -49,6 +49,7 @@ export class Copier {
   /** The keys that the cluster rejected, each with the reason. They are missing or out of date in the cluster. */
   readonly refusedKeys = new Map<string, string>();
   copiedCount = 0;
+  deletedCount = 0;
   /** While this is true, no new copy starts. */
   isPaused = true;
   readonly #options: CopierOptions;
@@ -165,8 +166,9 @@ export class Copier {
     try {
       if (key === librariesKey) await this.#copyLibraries();
       else {
-        await this.#copyKey(pendingKeys, key);
-        this.copiedCount++;
+        const kind = await this.#copyKey(pendingKeys, key);
+        if (kind === 'copied') this.copiedCount++;
+        if (kind === 'deleted') this.deletedCount++;
       }
       this.refusedKeys.delete(keyId);
     } catch (error) {
@@ -179,19 +181,25 @@ export class Copier {
     }
   }
 
-  async #copyKey(pendingKeys: PendingKey, key: RedisKey): Promise<void> {
-    const { server, source, node } = this.#options;
+  async #copyKey(pendingKeys: PendingKey, key: RedisKey): Promise<CopyOutcome['kind']> {
+    const { server, source, node, extraKeys } = this.#options;
     const { keyId, elements } = pendingKeys;
+    if (extraKeys.foreignIds.has(keyId))
+      throw new KeyRefusedError(
+        'the cluster has a key of this name that follow has not written; --accept-loss replaces it',
+      );
     const mayRemove = (): Promise<boolean> => this.#mayRemove(key.database);
     // A database flush replaces `#largeKeyIds`. Capture the current set, so that a copy that started before the flush does not add its key to the
     // new set.
     const largeKeyIds = this.#largeKeyIds;
     if (elements !== undefined && largeKeyIds.has(keyId)) {
       const { sender } = node;
-      if (await copyElements({ server, sender, mayRemove }, key, elements)) return;
+      if (await copyElements({ server, sender, mayRemove }, key, elements)) return 'copied';
     }
     largeKeyIds.delete(keyId);
-    if ((await copyKey({ source, node, mayRemove }, key)) >= largeBytesMin) largeKeyIds.add(keyId);
+    const { kind, collectionBytes } = await copyKey({ source, node, mayRemove }, key);
+    if (collectionBytes >= largeBytesMin) largeKeyIds.add(keyId);
+    return kind;
   }
 
   /**

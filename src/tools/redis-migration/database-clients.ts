@@ -3,19 +3,22 @@
 import { formatAddress } from '../../program/address.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
 import { ConnectionLostError, RedisClient, type RedisServer } from './redis-client.ts';
+import { KeyScope } from './key-scope.ts';
 import { parseInfo } from './server-state.ts';
 
 /** The database number is out of range on this server. */
 export class NoSuchDatabaseError extends Error {}
 
 export class DatabaseClients implements Disposable {
+  readonly scope: KeyScope;
   readonly #server: RedisServer;
   readonly #clients = new Map<number, Promise<RedisClient>>();
   /** The `run_id` that the server must have; undefined to accept any server process. */
   runId: string | undefined;
 
-  constructor(server: RedisServer) {
+  constructor(server: RedisServer, scope = KeyScope.whole) {
     this.#server = server;
+    this.scope = scope;
   }
 
   /** Restricts connections to the server process with this `run_id`, because a restarted or replaced server may have lost its keys. */
@@ -25,8 +28,10 @@ export class DatabaseClients implements Disposable {
     this.runId = runId;
   }
 
-  /** Returns the client for a database. Rejects with `ConnectionLostError` if connecting fails, or with `NoSuchDatabaseError`. */
-  async get(database: number): Promise<RedisClient> {
+  /** Returns the client for a database, by its number in the cluster. Rejects with `ConnectionLostError`, or with `NoSuchDatabaseError`. */
+  async get(clusterDatabase: number): Promise<RedisClient> {
+    // Commands without keys use database 0, even if it is outside the scope.
+    const database = this.scope.toServerDatabase(clusterDatabase) ?? 0;
     const cached = this.#clients.get(database);
     // Discard a connection that has closed, for example after a minute of idleness.
     if (cached !== undefined && (await cached).isClosed && this.#clients.get(database) === cached)

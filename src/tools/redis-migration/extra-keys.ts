@@ -1,16 +1,16 @@
 /**
  * Finds extra keys: keys that exist in the cluster but not on the source Redis server. The cluster may hold the last copy of such a key:
  * the server may have been flushed, replaced, or restarted empty or from an old snapshot. So if there are too many extra keys for ordinary
- * deletes to explain, the user must confirm their deletion.
+ * deletes to explain, the user must confirm their deletion. A foreign key (collisions.ts) is never deleted or replaced without confirmation.
  */
 
 import { CommandFailure } from '../../program/command-failure.ts';
 import { printDiagnostic } from '../../program/terminal.ts';
+import type { FollowerCheckpoint } from './checkpoint-store.ts';
+import { fetchLibraries, formatKeyList, scopeAdvice, selectCollisions, type Sides } from './collisions.ts';
 import type { KeySource } from './key-source.ts';
 import { scanClusterKeys } from './scan-keys.ts';
-import type { NodeClients } from './node-clients.ts';
-import { countKeys } from './server-state.ts';
-import { formatKey, type RedisKey } from './store-keys.ts';
+import { decodeKeyId, encodeKeyId, formatKey, librariesKey, type RedisKey } from './store-keys.ts';
 
 /** Continuing would destroy data that exists only in the cluster, and the user has not passed `--accept-loss`. */
 export class UnconfirmedLossError extends CommandFailure {
@@ -21,9 +21,8 @@ export class UnconfirmedLossError extends CommandFailure {
   }
 }
 
-export interface ExtraKeyFinderOptions {
+export interface ExtraKeyFinderOptions extends Sides {
   readonly source: KeySource;
-  readonly node: NodeClients;
   /** The name of the server in messages. */
   readonly serverName: string;
   readonly deleteExtra: boolean;
@@ -32,11 +31,13 @@ export interface ExtraKeyFinderOptions {
 
 /** The maximum number of extra keys that may be deleted without confirmation, as a fraction of the server's key count. */
 const unconfirmedFractionMax = 0.1;
-/** The stricter limit that replaces `unconfirmedFractionMax` on the first sync. */
-const firstSyncFractionMax = 0.01;
 
 export class ExtraKeyFinder {
+  /** The foreign keys that the server lacked, by `encodeKeyId`. If the server creates such a key, it must not be copied. */
+  readonly foreignIds = new Set<string>();
   readonly #options: ExtraKeyFinderOptions;
+  /** Whether the extra keys that an earlier run has left are yet to be found. Their origin is unknown, so they count as foreign. */
+  #hasInheritedExtras = false;
   /** The number of extra keys left in each database that was searched. */
   readonly #countByDatabase = new Map<number, number>();
 
@@ -49,9 +50,31 @@ export class ExtraKeyFinder {
     return [...this.#countByDatabase.values()].reduce((sum, retainedCount) => sum + retainedCount, 0);
   }
 
+  /** Takes over what an earlier run knew. Keys that the user has deleted since are no longer foreign. */
+  async inherit({ foreign = [], hasExtra = false }: FollowerCheckpoint): Promise<void> {
+    if (this.#options.acceptLoss) return;
+    this.#hasInheritedExtras = hasExtra;
+    const keys = foreign.map(decodeKeyId).filter((key) => key !== librariesKey);
+    const missing = new Set((await this.#options.checkpointStore.findDivergedKeys(keys)).missing);
+    for (const key of keys) if (!missing.has(key)) this.foreignIds.add(encodeKeyId(key));
+  }
+
+  /** Throws `UnconfirmedLossError` if copying the server's function libraries would replace or delete one of the cluster. */
+  async checkLibraries(): Promise<void> {
+    const { server, node, serverName, deleteExtra, acceptLoss } = this.#options;
+    if (acceptLoss) return;
+    const onServer = await fetchLibraries(server);
+    for (const [name, code] of await node.withFailover(({ redisClients }) => fetchLibraries(redisClients))) {
+      if (onServer.has(name) ? onServer.get(name) !== code : deleteExtra)
+        throw new UnconfirmedLossError(
+          `The cluster has a function library ${JSON.stringify(name)}, which is different or missing on ${serverName}.`,
+        );
+    }
+  }
+
   /**
    * Finds the extra keys in the given databases, and returns the keys to delete. Throws `UnconfirmedLossError` if deleting them needs
-   * confirmation.
+   * confirmation. With `checksForeign`, which is for the first sync of a run, it also throws if a key collides.
    *
    * `unreadBytes` is the size of the part of the replication stream that was missed. A delete command contains the name of its key. So if
    * the names of the extra keys total at most `unreadBytes`, missed deletes can explain them.
@@ -60,33 +83,67 @@ export class ExtraKeyFinder {
     databases: ReadonlySet<number>,
     {
       unreadBytes = 0,
-      isFirstSync = false,
-    }: { readonly unreadBytes?: number; readonly isFirstSync?: boolean } = {},
+      checksForeign = false,
+    }: { readonly unreadBytes?: number; readonly checksForeign?: boolean } = {},
   ): Promise<readonly RedisKey[]> {
-    const { source, node, serverName, deleteExtra, acceptLoss } = this.#options;
-    const extraKeys: RedisKey[] = [];
-    let keyNameBytes = 0;
-    for (const database of databases) this.#countByDatabase.delete(database);
-    for await (const keys of scanClusterKeys(node)) {
-      for (const key of await source.findMissing(keys.filter(({ database }) => databases.has(database)))) {
-        extraKeys.push(key);
-        keyNameBytes += key.key.length;
-        if (!deleteExtra)
-          this.#countByDatabase.set(key.database, (this.#countByDatabase.get(key.database) ?? 0) + 1);
-      }
+    const { source, serverName, deleteExtra, acceptLoss } = this.#options;
+    const { extraKeys, collisions } = await this.#scan(databases, checksForeign && !acceptLoss);
+    if (collisions.length > 0) {
+      throw new UnconfirmedLossError(
+        `The cluster has ${collisions.length} keys that follow has not written, and that have another value on ${serverName}:${formatKeyList(collisions)}\n${scopeAdvice}`,
+      );
     }
+    for (const database of databases) this.#countByDatabase.delete(database);
     const [first] = extraKeys;
     if (first === undefined) return [];
     if (!deleteExtra) {
-      printDiagnostic(`${extraKeys.length} keys exist only in the cluster. Add --delete to remove them.`);
+      for (const { database } of extraKeys)
+        this.#countByDatabase.set(database, (this.#countByDatabase.get(database) ?? 0) + 1);
+      printDiagnostic(
+        `${extraKeys.length} keys exist only in the cluster, such as ${formatKey(first)}. They are kept. ${scopeAdvice}`,
+      );
       return [];
     }
-    const serverKeyCount = countKeys(await source.fetchKeyCounts());
-    const fractionMax = isFirstSync ? firstSyncFractionMax : unconfirmedFractionMax;
-    const toleratedCount = serverKeyCount === 0 ? 0 : Math.max(1, serverKeyCount * fractionMax);
-    if (acceptLoss || keyNameBytes <= unreadBytes || extraKeys.length <= toleratedCount) return extraKeys;
+    if (acceptLoss) return extraKeys;
+    const foreignKeys = extraKeys.filter((key) => this.foreignIds.has(encodeKeyId(key)));
+    if (foreignKeys.length > 0) {
+      throw new UnconfirmedLossError(
+        `--delete would delete ${foreignKeys.length} keys that follow has not written, and that ${serverName} lacks:${formatKeyList(foreignKeys)}\n${scopeAdvice}`,
+      );
+    }
+    if (extraKeys.reduce((sum, { key }) => sum + key.length, 0) <= unreadBytes) return extraKeys;
+    const serverKeyCount = await source.countScopeKeys();
+    const toleratedCount = serverKeyCount === 0 ? 0 : Math.max(1, serverKeyCount * unconfirmedFractionMax);
+    if (extraKeys.length <= toleratedCount) return extraKeys;
     throw new UnconfirmedLossError(
       `${serverName} has ${serverKeyCount} keys, but is missing ${extraKeys.length} that exist in the cluster, such as ${formatKey(first)}.`,
     );
+  }
+
+  async #scan(
+    databases: ReadonlySet<number>,
+    checksForeign: boolean,
+  ): Promise<{ readonly extraKeys: readonly RedisKey[]; readonly collisions: readonly RedisKey[] }> {
+    const { source, node, checkpointStore } = this.#options;
+    const extraKeys: RedisKey[] = [];
+    const collisions: RedisKey[] = [];
+    for await (const page of scanClusterKeys(node, source.scope)) {
+      const keys = page.filter(({ database }) => databases.has(database));
+      const missing = new Set(await source.findMissing(keys));
+      const foreignKeys = checksForeign ? await checkpointStore.selectForeign(keys) : [];
+      for (const key of this.#hasInheritedExtras
+        ? missing
+        : foreignKeys.filter((foreign) => missing.has(foreign)))
+        this.foreignIds.add(encodeKeyId(key));
+      extraKeys.push(...missing);
+      collisions.push(
+        ...(await selectCollisions(
+          foreignKeys.filter((key) => !missing.has(key)),
+          this.#options,
+        )),
+      );
+    }
+    this.#hasInheritedExtras = false;
+    return { extraKeys, collisions };
   }
 }

@@ -131,6 +131,74 @@ test('keys that only the cluster has stay, unless they are to be deleted', async
 
 const unconfirmedLoss = /Nothing was deleted or replaced.*--accept-loss/s;
 
+test('a first sync names the keys that it would replace or delete, and writes nothing', async (t) => {
+  const [server, cluster] = await bothSides(t);
+  for (const key of ['celery', 'equal', 'jobs']) await cluster.request('PUT', `/kv/${key}`, { body: '1' });
+  await server.write('SET', 'celery', '2');
+  for (const key of ['equal', 'new']) await server.write('SET', key, '1');
+  await assert.rejects(
+    startFollower(t, server, cluster, false).result,
+    /has 1 keys .*another value.*\n {2}"celery"\n.*--db 0:3.*--accept-loss/s,
+  );
+  await server.write('DEL', 'celery');
+  await cluster.request('DELETE', '/kv/celery');
+  await assert.rejects(startFollower(t, server, cluster).result, /would delete 1 keys .*\n {2}"jobs"\n/);
+  assert.deepEqual([valueIn(cluster, 'jobs'), valueIn(cluster, 'new')], ['1', undefined]);
+  const { stop, shown } = startFollower(t, server, cluster, true, true);
+  await until(() => shown() !== '');
+  assert.partialDeepStrictEqual(await stop(), { copiedCount: 2, deletedCount: 1 });
+});
+
+test('a key of another application is neither replaced when the server creates it later, nor deleted by a later run [slow]', async (t) => {
+  const [server, cluster] = await bothSides(t);
+  for (const key of ['celery', 'jobs']) await cluster.request('PUT', `/kv/${key}`, { body: 'live' });
+  await server.write('SET', 'a', '1');
+  const followBriefly = async (
+    change = (): Promise<unknown> => Promise.resolve(),
+  ): Promise<readonly string[]> => {
+    const { stop, shown } = startFollower(t, server, cluster, false);
+    await until(() => shown() !== '');
+    await change();
+    return [...(await stop()).refused.keys()];
+  };
+  assert.deepEqual(await followBriefly(() => server.write('SET', 'celery', 'other')), ['0/celery']);
+  assert.deepEqual(await followBriefly(), ['0/celery']);
+  await assert.rejects(startFollower(t, server, cluster).result, /would delete 1 keys/);
+  assert.deepEqual([valueIn(cluster, 'celery'), valueIn(cluster, 'jobs')], ['live', 'live']);
+  await cluster.request('DELETE', '/kv/celery');
+  assert.deepEqual([await followBriefly(), valueIn(cluster, 'celery')], [[], 'other']);
+});
+
+test('after an interrupted first sync, the next run may replace and delete what that one has written [slow]', async (t) => {
+  const [server, cluster] = await bothSides(t);
+  for (const key of ['changed', 'gone']) await server.write('RPUSH', key, 'old');
+  const task = new LongTask();
+  task.progress = () => void (task.isInterrupted ||= cluster.node.records.has('gone'));
+  const { isSynced } = await follow({
+    server: { address: { host: '127.0.0.1', port: server.port } },
+    findNode: () => Promise.resolve({ address: { host: '127.0.0.1', port: cluster.port } }),
+    ...{ task, folder: tmpdir(), deleteExtra: true },
+  });
+  assert.equal(isSynced, false);
+  await server.write('SET', 'changed', 'new');
+  await server.write('DEL', 'gone');
+  const { stop, shown } = startFollower(t, server, cluster);
+  await until(() => shown() !== '');
+  await stop();
+  assert.deepEqual([valueIn(cluster, 'changed'), valueIn(cluster, 'gone')], ['new', undefined]);
+});
+
+test('a first sync replaces and deletes no function library of the cluster', async (t) => {
+  const [server, cluster] = await bothSides(t);
+  const codeOf = (result: number): string =>
+    `#!lua name=shop\nredis.register_function('f', function() return ${result} end)`;
+  using clients = new DatabaseClients({ address: { host: '127.0.0.1', port: cluster.port } });
+  await (await clients.get(0)).callOrThrow('FUNCTION', 'LOAD', codeOf(1));
+  await assert.rejects(startFollower(t, server, cluster).result, /function library "shop"/);
+  await server.write('FUNCTION', 'LOAD', codeOf(2));
+  await assert.rejects(startFollower(t, server, cluster, false).result, /function library "shop"/);
+});
+
 test('a server that restarts empty causes no deletes without --accept-loss [slow]', async (t) => {
   const [server, cluster] = await bothSides(t);
   for (const key of ['a', 'b', 'c']) await server.write('SET', key, '1');
@@ -297,7 +365,7 @@ test('a silent server is never 0.0 s behind', async (t) => {
   server.intercept = () => new Promise(() => undefined);
   t.mock.method(performance, 'now', () => now() + 10_000);
   await until(() => /^1\d\.\d s behind, waiting for the server/.test(shown()));
-  assert.ok((await stop()).unresponsiveMs >= 10_000);
+  assert.equal((await stop()).isConfirmed, false);
 });
 
 test('a server with one database is followed, and of a Redis Cluster only what the server has', async (t) => {
@@ -309,7 +377,7 @@ test('a server with one database is followed, and of a Redis Cluster only what t
   await server.write('SET', 'a', '1');
   await cluster.request('PUT', '/kv/other', { body: '1' });
   await cluster.request('PUT', '/kv/@db3%2Fown', { body: '1' });
-  const { stop, shown } = startFollower(t, server, cluster);
+  const { stop, shown } = startFollower(t, server, cluster, true, true);
   await until(() => shown() !== '' && valueIn(cluster, '@db3/own') === undefined);
   // The key was moved away.
   server.propagate('DEL', 'other');

@@ -6,7 +6,7 @@
  * only after all changes before that position have been copied.
  *
  * The cluster may hold the only remaining copy of the data. So if the server restarts empty or with old data, the follower changes nothing
- * in the cluster until the user passes `--accept-loss`.
+ * in the cluster until the user passes `--accept-loss`. The same holds for keys that the follower has not written (collisions.ts).
  */
 
 import { setImmediate as yieldToEventLoop, setTimeout as sleep } from 'node:timers/promises';
@@ -19,10 +19,12 @@ import { importKeys, type ImportEntry } from '../import-keys.ts';
 import type { LongTask } from '../long-task.ts';
 import { KeyRefusedError, KeyUnavailableError } from '../retrying-client.ts';
 import { describeShard, type Shard } from './cluster-shard.ts';
-import { CommandEffectResolver } from './command-effects.ts';
+import { fetchLibraries } from './collisions.ts';
+import { CommandEffectResolver, restrictToScope, ScopeCrossedError } from './command-effects.ts';
 import { Copier } from './copier.ts';
 import { DatabaseClients } from './database-clients.ts';
 import { ExtraKeyFinder, UnconfirmedLossError } from './extra-keys.ts';
+import { KeyScope } from './key-scope.ts';
 import { KeySource } from './key-source.ts';
 import { scanServerKeys } from './scan-keys.ts';
 import { NodeClients, type NodeOptions } from './node-clients.ts';
@@ -49,6 +51,8 @@ const saveIntervalMs = 1_000;
 const unresponsiveAfterMs = 3_000;
 /** If the cluster rejects more keys than this, the replication position is no longer saved, and a restart needs a full sync. */
 const refusedKeysMax = 1_000;
+/** The saved position lists at most this many foreign keys. The next run finds the others again, unless the server has created them meanwhile. */
+const savedForeignKeysMax = 1_000;
 /** The server is assumed to have lost data if, after a reconnect, its key count is below this fraction of the previous count. */
 const retainedFractionMin = 0.5;
 const allDatabases = Array.from({ length: databaseCount }, (_, index) => index);
@@ -62,10 +66,15 @@ export interface FollowOptions extends NodeOptions {
   readonly deleteExtra: boolean;
   /** Whether to continue even if that may destroy data that exists only in the cluster (`--accept-loss`). */
   readonly acceptLoss?: boolean;
+  /** The keys to replicate; all by default. */
+  readonly scope?: KeyScope;
+  /** Whether to continue after a command that uses keys both inside and outside the scope. */
+  readonly allowsCrossing?: boolean;
 }
 
 export interface FollowResult {
   readonly copiedCount: number;
+  readonly deletedCount: number;
   /** The keys that the cluster rejected, by `encodeKeyId`, each with the reason. They are missing or out of date in the cluster. */
   readonly refused: ReadonlyMap<string, string>;
   /** The number of keys that exist only in the cluster, in the databases that were searched. */
@@ -74,15 +83,15 @@ export interface FollowResult {
   readonly lost: readonly string[];
   /** Whether all changes received from the server have been copied. */
   readonly isSynced: boolean;
-  /** How long the server has been unresponsive; 0 if it is responding. */
-  readonly unresponsiveMs: number;
+  /** Whether the server has confirmed, after the interruption, that it had no other changes than those received. */
+  readonly isConfirmed: boolean;
   /** Present if the server is one shard of a Redis Cluster. */
   readonly shard?: Shard;
 }
 
 /** Replicates until the task is interrupted. Throws `CommandFailure` on an error that is not retryable. */
 export async function follow(options: FollowOptions): Promise<FollowResult> {
-  using server = new DatabaseClients(options.server);
+  using server = new DatabaseClients(options.server, options.scope ?? KeyScope.whole);
   using node = await NodeClients.open(options);
   return await new Follower(options, { server, node }).run();
 }
@@ -139,14 +148,18 @@ class Follower {
   #catchUpTask: Promise<void> | undefined;
   #saveTask: Promise<void> = Promise.resolve();
   #canSave = true;
+  /** Whether a full sync has started to write, and has not finished. */
+  #isLoading = false;
+  /** Whether this run may have written keys. From then on, the saved position no longer tells which keys are foreign. */
+  #hasWritten = false;
+  #crossingError: ScopeCrossedError | undefined;
   #hasConnected = false;
+  #hasSavedPosition = false;
   #shard: Shard | undefined;
   /** The last time at which the follower was caught up with the server. */
   #caughtUpAtMs = 0;
   /** The server's key count at `#caughtUpAtMs`. */
   #serverKeyCount = 0;
-  /** The replication offset that the server has last reported. */
-  #serverOffset = 0;
   #lastErrorMessage = '';
 
   constructor(options: FollowOptions, clients: Clients) {
@@ -156,11 +169,17 @@ class Follower {
     this.#clients = clients;
     this.#serverName = formatAddress(options.server.address);
     this.#source = new KeySource(server, () => Date.now() + node.clockAheadMs);
-    this.#checkpointStore = new CheckpointStore(node, options.server.address);
-    const sharedOptions = { source: this.#source, node, deleteExtra };
-    this.#extraKeyFinder = new ExtraKeyFinder({ ...sharedOptions, serverName: this.#serverName, acceptLoss });
+    this.#checkpointStore = new CheckpointStore(node, options.server.address, server.scope);
+    const sharedOptions = { source: this.#source, server, node, deleteExtra };
+    this.#extraKeyFinder = new ExtraKeyFinder({
+      ...sharedOptions,
+      checkpointStore: this.#checkpointStore,
+      serverName: this.#serverName,
+      acceptLoss,
+    });
     this.#copier = new Copier({
-      ...{ ...sharedOptions, server, extraKeys: this.#extraKeyFinder },
+      ...sharedOptions,
+      extraKeys: this.#extraKeyFinder,
       waitUntilCaughtUp: () => this.#waitUntilCaughtUp(),
       onRetryableError: (error) => this.#reportError(error),
     });
@@ -173,24 +192,22 @@ class Follower {
     backgroundTasks.catch(() => undefined);
     try {
       await Promise.race([backgroundTasks, this.#waitForInterrupt()]);
-      await Promise.race([backgroundTasks, this.#readLastChanges()]);
-      // If the server returns during the drain, the changes that arrive then are not waited for.
-      const unresponsiveBeforeDrainMs = this.#unresponsiveMs;
+      const isConfirmed = (await Promise.race([backgroundTasks, this.#readLastChanges()])) === true;
       const isSynced = (await Promise.race([backgroundTasks, this.#drain()])) === true;
-      const unresponsiveMs = Math.max(unresponsiveBeforeDrainMs, this.#unresponsiveMs);
-      const lost =
-        isSynced && unresponsiveMs === 0 ? await Promise.race([backgroundTasks, this.#findLostKeys()]) : [];
+      const isCheckable = isSynced && isConfirmed && this.#unresponsiveMs === 0;
+      const lost = isCheckable ? await Promise.race([backgroundTasks, this.#findLostKeys()]) : [];
       this.#abortController.abort();
       copier.stop();
       await Promise.all([copyTask, this.#saveTask, this.#loadTask.catch(() => undefined)]);
-      if (this.#isInitialSyncDone) await this.#saveCheckpoint(true);
+      if (this.#isInitialSyncDone || this.#isLoading) await this.#saveCheckpoint(true);
       return {
         copiedCount: copier.copiedCount,
+        deletedCount: copier.deletedCount,
         refused: copier.refusedKeys,
         extraCount: this.#extraKeyFinder.retainedCount,
         lost: (lost ?? []).map(formatKey),
         isSynced,
-        unresponsiveMs,
+        isConfirmed,
         ...(this.#shard !== undefined && { shard: this.#shard }),
       };
     } finally {
@@ -206,10 +223,10 @@ class Follower {
     }
   }
 
-  /** Reads the changes that the server has made so far, unless it is unresponsive. */
-  async #readLastChanges(): Promise<void> {
-    if (this.#isInitialSyncDone && this.#unresponsiveMs === 0)
-      await Promise.race([this.#pollServer(), sleep(unresponsiveAfterMs, undefined, { ref: false })]);
+  /** Reads the changes that the server has made so far. Returns false if that fails, so that some changes may be missing. */
+  async #readLastChanges(): Promise<boolean> {
+    if (!this.#isInitialSyncDone || this.#unresponsiveMs > 0) return false;
+    return await Promise.race([this.#pollServer(), sleep(unresponsiveAfterMs, false, { ref: false })]);
   }
 
   /**
@@ -218,7 +235,6 @@ class Follower {
   async #drain(): Promise<boolean> {
     if (!this.#isInitialSyncDone) return false;
     const endOffset = this.#position.offset;
-    const hasUnreadChanges = this.#replication === undefined && endOffset < this.#serverOffset;
     const copier = this.#copier;
     // A key that no change has queued, such as one that the previous run could not write, may be at the end offset itself.
     while ((copier.oldestChange?.position.offset ?? Infinity) <= endOffset) {
@@ -226,7 +242,7 @@ class Follower {
       await sleep(pollIntervalMs);
     }
     // A full sync that has started meanwhile empties the queue without copying it.
-    return this.#isInitialSyncDone && !hasUnreadChanges;
+    return this.#isInitialSyncDone;
   }
 
   /** Samples keys and returns any that the cluster has lost, for example in a flush. The replication stream cannot reveal such a loss. */
@@ -262,6 +278,8 @@ class Follower {
         await this.#replicate();
       } catch (error) {
         if (this.#abortController.signal.aborted) return await new Promise(() => undefined);
+        // A step that was waiting for the stream reports only that the stream has ended.
+        if (this.#crossingError !== undefined) throw this.#crossingError;
         // If the server was never reached, the address is probably wrong, so do not retry.
         const isTransient =
           error instanceof ServerBusyError || (error instanceof ConnectionLostError && this.#hasConnected);
@@ -283,6 +301,11 @@ class Follower {
     );
     this.#shard = replication.state.shard;
     if (!this.#hasConnected && this.#shard !== undefined) printDiagnostic(describeShard(this.#shard));
+    const { server } = this.#clients;
+    if (!this.#hasConnected && !server.scope.isWhole && (await fetchLibraries(server)).size > 0)
+      printDiagnostic(
+        "The server's function libraries belong to no scope, and are not copied. Load those that the application needs.",
+      );
     this.#hasConnected = true;
     if (position !== undefined && replication.isPartialResync) {
       this.#clients.server.pinToRunId(replication.state.runId);
@@ -300,7 +323,11 @@ class Follower {
    */
   async #readCheckpoint(): Promise<void> {
     const position = await this.#checkpointStore.read();
-    const sample = position === undefined ? [] : await this.#sampleKeys();
+    const foreignIds = new Set(position?.foreign);
+    const sample =
+      position === undefined
+        ? []
+        : (await this.#sampleKeys()).filter((key) => !foreignIds.has(encodeKeyId(key)));
     const { missing, overwritten } = await this.#checkpointStore.findDivergedKeys(sample, position);
     const [overwrittenKey] = overwritten;
     if (overwrittenKey !== undefined && this.#options.acceptLoss !== true) {
@@ -309,7 +336,9 @@ class Follower {
           'A full sync would overwrite those writes.',
       );
     }
-    if (overwrittenKey === undefined) this.#resumePosition = position;
+    if (position !== undefined) await this.#extraKeyFinder.inherit(position);
+    this.#hasSavedPosition = position !== undefined;
+    if (overwrittenKey === undefined && position?.isLoading !== true) this.#resumePosition = position;
     this.#settledTracker = new SettledOffsetTracker(position?.settled);
     this.#serverKeyCount = position?.keys ?? 0;
     this.#missingKeys = missing;
@@ -371,13 +400,18 @@ class Follower {
       resumePosition?.id === startPosition.id ? startPosition.offset - resumePosition.offset : 0;
     const extraKeys = await this.#extraKeyFinder.findKeysToDelete(new Set(allDatabases), {
       unreadBytes,
-      isFirstSync: resumePosition === undefined,
+      checksForeign: !this.#hasWritten,
     });
+    const { scope } = this.#source;
+    if (scope.isWhole && !this.#hasWritten && !this.#hasSavedPosition)
+      await this.#extraKeyFinder.checkLibraries();
     // The full sync is about to modify the cluster, which invalidates the saved position.
     this.#resumePosition = undefined;
-    await this.#checkpointStore.delete();
+    await this.#saveTask;
+    await this.#checkpointStore.replace(this.#buildCheckpoint());
+    [this.#isLoading, this.#hasWritten] = [true, true];
     this.#settledTracker = new SettledOffsetTracker();
-    this.#serverKeyCount = countKeys(replication.state.keyCounts);
+    this.#serverKeyCount = countKeys(scope.toClusterCounts(replication.state.keyCounts));
     for (const key of extraKeys) copier.pendingKeys.add(key, startPosition);
     await this.#loadSnapshot(snapshot);
     if (this.#options.task.isInterrupted) return;
@@ -417,7 +451,10 @@ class Follower {
     { keyCounts, offsetsByReplicationId }: ServerState,
   ): Promise<void> {
     const { deleteExtra, acceptLoss = false } = this.#options;
-    const [previousCount, currentCount] = [this.#serverKeyCount, countKeys(keyCounts)];
+    const [previousCount, currentCount] = [
+      this.#serverKeyCount,
+      countKeys(this.#source.scope.toClusterCounts(keyCounts)),
+    ];
     if (
       deleteExtra ||
       acceptLoss ||
@@ -467,16 +504,22 @@ class Follower {
    */
   async *#snapshotEntries(input: IncrementalReader, clockOffsets: ClockOffsets): AsyncGenerator<ImportEntry> {
     const { pendingKeys } = this.#copier;
+    const { scope } = this.#source;
+    const { foreignIds } = this.#extraKeyFinder;
     let number = 0;
     try {
-      for await (const entry of readSnapshot(input)) {
+      for await (const serverEntry of readSnapshot(input)) {
         number++;
-        if ('code' in entry) {
-          pendingKeys.add(librariesKey, this.#position);
+        if ('code' in serverEntry) {
+          if (scope.isWhole) pendingKeys.add(librariesKey, this.#position);
           continue;
         }
+        const entry = scope.toClusterKey(serverEntry);
+        if (entry === undefined) continue;
         const expiresAtMs = toClusterExpiry(entry.expiresAtMs, clockOffsets, Date.now());
-        if (expiresAtMs === undefined) pendingKeys.add(entry, this.#position);
+        // The copier refuses a foreign key.
+        const isForeign = foreignIds.size > 0 && foreignIds.has(encodeKeyId(entry));
+        if (expiresAtMs === undefined || isForeign) pendingKeys.add(entry, this.#position);
         else {
           const withExpiry = { ...entry, expiresAtMs };
           yield {
@@ -494,6 +537,7 @@ class Follower {
 
   #startCopying(): void {
     this.#missingKeys = [];
+    [this.#isLoading, this.#hasWritten] = [false, true];
     [this.#isInitialSyncDone, this.#copier.isPaused, this.#caughtUpAtMs] = [true, false, performance.now()];
   }
 
@@ -512,9 +556,13 @@ class Follower {
     const resolver = await CommandEffectResolver.create(this.#clients.server, this.#position.database);
     for (;;) {
       const { args, position } = await replication.nextCommand();
-      const effect = await resolver.resolve(args);
+      const { effect, crossing } = restrictToScope(await resolver.resolve(args), this.#source.scope);
       // A newer connection has replaced this one.
       if (this.#replication !== replication) return;
+      if (crossing !== undefined && this.#options.allowsCrossing !== true) {
+        this.#crossingError = new ScopeCrossedError(args[0], crossing);
+        throw this.#crossingError;
+      }
       const previousPosition = this.#position;
       if (effect === 'libraries') copier.pendingKeys.add(librariesKey, previousPosition);
       else if ('databases' in effect)
@@ -537,7 +585,6 @@ class Follower {
     this.#catchUpTask = undefined;
     const client = await this.#clients.server.get(0);
     const { offset } = parseInfo(String(await client.callOrThrow('INFO', 'replication')));
-    this.#serverOffset = offset;
     while (this.#position.offset < offset) {
       if (this.#replication === undefined)
         throw new ConnectionLostError(`${this.#serverName} has closed the connection.`);
@@ -545,14 +592,17 @@ class Follower {
     }
   }
 
-  async #pollServer(): Promise<void> {
+  /** Returns whether the follower has read every change that the server made before the call. */
+  async #pollServer(): Promise<boolean> {
     const atMs = performance.now();
     try {
       await this.#waitUntilCaughtUp();
       this.#caughtUpAtMs = atMs;
       this.#serverKeyCount = countKeys(await this.#source.fetchKeyCounts());
+      return true;
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
+      return false;
     }
   }
 
@@ -571,28 +621,35 @@ class Follower {
     for (;;) {
       await sleep(saveIntervalMs, undefined, { ref: false });
       if (this.#abortController.signal.aborted) return await new Promise(() => undefined);
-      if (!this.#isInitialSyncDone) continue;
+      if (!this.#isInitialSyncDone && !this.#isLoading) continue;
       this.#saveTask = this.#saveCheckpoint(false);
       await this.#saveTask;
-      await this.#pollServer();
+      if (this.#isInitialSyncDone) await this.#pollServer();
     }
+  }
+
+  #buildCheckpoint(): FollowerCheckpoint {
+    const { foreignIds, retainedCount } = this.#extraKeyFinder;
+    const refused = [...this.#copier.refusedKeys.keys()];
+    // A foreign key that the server has too comes first, since no later search finds it among the extra keys.
+    const foreign = new Set(refused.filter((keyId) => foreignIds.has(keyId)));
+    for (const keyId of foreignIds) {
+      if (foreign.size >= savedForeignKeysMax) break;
+      foreign.add(keyId);
+    }
+    const common = { foreign: [...foreign], hasExtra: retainedCount > 0 };
+    if (!this.#isInitialSyncDone) return { id: '', offset: 0, database: 0, ...common, isLoading: true };
+    const settled = this.#settledTracker.offsetAt(performance.now());
+    return { ...this.#copiedPosition, ...common, settled, keys: this.#serverKeyCount, refused };
   }
 
   async #saveCheckpoint(isCleanStop: boolean): Promise<void> {
     if (!this.#canSave) return;
-    const refused = [...this.#copier.refusedKeys.keys()];
-    const settledOffset = this.#settledTracker.offsetAt(performance.now());
-    const position = {
-      ...this.#copiedPosition,
-      settled: settledOffset,
-      keys: this.#serverKeyCount,
-      refused,
-      hasExtra: this.#extraKeyFinder.retainedCount > 0,
-      isEnd: isCleanStop,
-    };
+    const checkpoint = this.#buildCheckpoint();
+    const { refused = [] } = checkpoint;
     try {
       if (refused.length > refusedKeysMax) throw new KeyRefusedError(`${refused.length} keys were refused`);
-      await this.#checkpointStore.write(position);
+      await this.#checkpointStore.write({ ...checkpoint, isEnd: isCleanStop });
     } catch (error) {
       if (error instanceof KeyRefusedError) {
         printDiagnostic(

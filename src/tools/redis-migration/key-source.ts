@@ -15,7 +15,9 @@ import { NoSuchDatabaseError, type DatabaseClients } from './database-clients.ts
 import { KeyMovedError } from './redis-client.ts';
 import type { RedisReply } from './resp.ts';
 import type { CommandSender } from './command-sender.ts';
-import { parseInfo } from './server-state.ts';
+import type { KeyScope } from './key-scope.ts';
+import { scanServerKeys } from './scan-keys.ts';
+import { countKeys, parseInfo } from './server-state.ts';
 import { isStorable, toValidStoredKey, type RedisKey } from './store-keys.ts';
 
 /** The reply to `PTTL` for a missing key. */
@@ -30,10 +32,24 @@ export class KeySource {
     [this.#serverClients, this.#wallNow] = [server, wallNow];
   }
 
-  /** The number of keys in each non-empty database. */
+  get scope(): KeyScope {
+    return this.#serverClients.scope;
+  }
+
+  /** The number of keys in each non-empty database of the scope, including the keys outside its prefixes. */
   async fetchKeyCounts(): Promise<ReadonlyMap<number, number>> {
-    return parseInfo(String(await (await this.#serverClients.get(0)).callOrThrow('INFO', 'keyspace')))
-      .keyCounts;
+    const info = await (await this.#serverClients.get(0)).callOrThrow('INFO', 'keyspace');
+    return this.scope.toClusterCounts(parseInfo(String(info)).keyCounts);
+  }
+
+  /** The number of keys in the scope. For a scope with prefixes, this scans the server. */
+  async countScopeKeys(): Promise<number> {
+    const keyCounts = await this.fetchKeyCounts();
+    if (this.scope.prefixes.length === 0) return countKeys(keyCounts);
+    let count = 0;
+    for (const database of keyCounts.keys())
+      for await (const keys of scanServerKeys(this.#serverClients, database)) count += keys.length;
+    return count;
   }
 
   /**
@@ -84,27 +100,35 @@ export interface CopyKeyOptions {
   readonly mayRemove: () => Promise<boolean>;
 }
 
-/** Copies one key. Returns its size in bytes if it is a collection, and otherwise 0. Throws `KeyRefusedError` if the cluster rejects the key. */
+export interface CopyOutcome {
+  readonly kind: 'copied' | 'deleted' | 'unchanged';
+  /** The size of the value if it is a collection, and otherwise 0. */
+  readonly collectionBytes: number;
+}
+
+/** Copies one key. Throws `KeyRefusedError` if the cluster rejects the key. */
 export async function copyKey(
   { source, node, mayRemove }: CopyKeyOptions,
   redisKey: RedisKey,
-): Promise<number> {
+): Promise<CopyOutcome> {
   const { client, sender } = node;
+  const unchanged = { kind: 'unchanged', collectionBytes: 0 } as const;
   // A key with an invalid name was never copied, so nothing is left to do once the server lacks it too.
-  if (!isStorable(redisKey) && (await source.findMissing([redisKey])).length > 0) return 0;
+  if (!isStorable(redisKey) && (await source.findMissing([redisKey])).length > 0) return unchanged;
   const version = await mapStoreErrors(() => source.read(redisKey));
   const { key, value, contentType = '', expiresAtMs = 0 } = version;
-  if (value === undefined && !(await mayRemove())) return 0;
+  if (value === undefined && !(await mayRemove())) return unchanged;
   if (value !== undefined && contentType === '') {
     await sender.set(redisKey, value, expiresAtMs);
-    return 0;
+    return { kind: 'copied', collectionBytes: 0 };
   }
   const outcome = await writeVersion(client, {
     ...version,
     ...(value && withRecordExpiry({ value, contentType, expiresAtMs })),
   });
-  if (outcome === 'expired') await writeVersion(client, { key, value: undefined });
-  return outcome === 'expired' ? 0 : (value?.length ?? 0);
+  if (value !== undefined && outcome !== 'expired') return { kind: 'copied', collectionBytes: value.length };
+  const deletion = outcome === 'expired' ? await writeVersion(client, { key, value: undefined }) : outcome;
+  return deletion === 'written' ? { kind: 'deleted', collectionBytes: 0 } : unchanged;
 }
 
 async function mapStoreErrors<Result>(work: () => Promise<Result>): Promise<Result> {

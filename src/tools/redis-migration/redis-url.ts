@@ -26,7 +26,7 @@ export function parseRedisUrl(text: string, environment: NodeJS.ProcessEnv): Red
   }
   if (!/^\/?$/.test(url.pathname))
     throw new UsageFailure(
-      'The URL must not include a database number, because all databases are replicated.',
+      'The URL must not include a database number. To replicate only one database, use --db.',
     );
   const variable = environment[passwordVariable];
   const password = url.password === '' ? variable && stripFileMarks(variable) : percentDecode(url.password);

@@ -1,8 +1,9 @@
-/** Scans the key names of a Redis server or of a cluster, in batches. */
+/** Scans the key names of a scope on a Redis server or in a cluster, in batches. */
 
 import { databases, toKeyName } from '../../frontends/redis/databases/database.ts';
 import { firstCursor, fetchKeyNames, type KeyNamesPage } from '../export-keys.ts';
 import type { DatabaseClients } from './database-clients.ts';
+import type { KeyScope } from './key-scope.ts';
 import type { NodeClients } from './node-clients.ts';
 import type { RedisReply } from './resp.ts';
 import type { RedisKey } from './store-keys.ts';
@@ -19,19 +20,25 @@ export async function* scanServerKeys(
     const reply = await client.callOrThrow('SCAN', cursor, 'COUNT', scanCount);
     const [next, names] = Array.isArray(reply) ? (reply as readonly RedisReply[]) : [];
     const keyNames = Array.isArray(names) ? (names as readonly RedisReply[]) : [];
-    yield keyNames.filter((name) => Buffer.isBuffer(name)).map((key) => ({ database, key }));
+    yield keyNames
+      .filter((name) => Buffer.isBuffer(name))
+      .map((key) => ({ database, key }))
+      .filter((key) => server.scope.toServerKey(key) !== undefined);
     cursor = String(next ?? 0);
   } while (cursor !== '0');
 }
 
 /** Lists the keys of all databases in a single scan, because a scan for one database would read the whole cluster anyway. */
-export async function* scanClusterKeys(node: NodeClients): AsyncGenerator<readonly RedisKey[]> {
+export async function* scanClusterKeys(
+  node: NodeClients,
+  scope: KeyScope,
+): AsyncGenerator<readonly RedisKey[]> {
   for (let cursor: string | null = firstCursor; cursor !== null;) {
     const from: string = cursor;
     const { names, next }: KeyNamesPage = await node.withFailover(({ client }) =>
       fetchKeyNames(client, from),
     );
-    yield names.flatMap(toRedisKeys);
+    yield names.flatMap(toRedisKeys).filter((key) => scope.toServerKey(key) !== undefined);
     cursor = next;
   }
 }

@@ -138,12 +138,22 @@ function cutLink(server: FakePrimary): () => void {
 
 test('the follower has not caught up if its link has dropped just before the last change', async (t) => {
   const [server, cluster] = await startBothSides(t, 'job');
-  const { isSynced, unresponsiveMs } = await followUntil([server, cluster], async () => {
+  const { isConfirmed } = await followUntil([server, cluster], async () => {
     t.after(cutLink(server));
     await server.write('SET', 'last', 'v');
     return true;
   });
-  assert.equal(isSynced && unresponsiveMs === 0, false);
+  assert.equal(isConfirmed, false);
+});
+
+test('the follower has not caught up if the server becomes unreachable just before the interruption', async (t) => {
+  const [server, cluster] = await startBothSides(t, 'job');
+  const { isConfirmed } = await followUntil([server, cluster], async () => {
+    server.stop();
+    await server.write('SET', 'last', 'v');
+    return true;
+  });
+  assert.equal(isConfirmed, false);
 });
 
 test('the follower has not caught up if a silent server returns only after the interruption [slow]', async (t) => {
@@ -162,7 +172,7 @@ test('the follower has not caught up if a silent server returns only after the i
     await afterTimeout();
     t.mock.restoreAll();
   };
-  const { unresponsiveMs } = await followUntil([server, cluster], async (line) => {
+  const { isConfirmed } = await followUntil([server, cluster], async (line) => {
     if (restoreLink === undefined) {
       countTimeouts = timeOutWrites(t, Infinity);
       await server.write('RPUSH', 'jobs', 'second');
@@ -174,7 +184,7 @@ test('the follower has not caught up if a silent server returns only after the i
     void recover();
     return true;
   });
-  assert.ok(unresponsiveMs > 0);
+  assert.equal(isConfirmed, false);
 });
 
 test('the next run shows a refused key as not written, and does not stop before it is written', async (t) => {
@@ -200,5 +210,5 @@ test('follow never says "caught up" while a key is not written [slow]', async (t
 
   const skipped = await followUntilCaughtUp([...args, '--skip', '--json']);
   assert.equal(skipped.code, 0);
-  assert.partialDeepStrictEqual(JSON.parse(skipped.stdout), { caught_up: true, refused: [{ key: 'jobs' }] });
+  assert.partialDeepStrictEqual(JSON.parse(skipped.stdout), { caught_up: false, refused: [{ key: 'jobs' }] });
 });

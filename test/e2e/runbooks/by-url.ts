@@ -47,6 +47,7 @@ export class ApplicationsRunbook {
       await this.#forEach((application, database) => application.start(this.#guide.formatNewUrl(database)));
       await this.#visit();
     },
+    'move a second server beside them, and roll it back': () => this.#guide.moveSecondServer(),
     'kill the master during visits': async () => {
       let isKilled = false;
       const killing = this.#guide.killMaster().then(() => (isKilled = true));

@@ -22,7 +22,7 @@ export const enterApplicationMachine = `--net=/run/netns/${applicationMachine}`;
 export const addGroupCommand = addGroup;
 
 export class MigrationGuide {
-  readonly machines = new EmulatedMachines([...ids, 'old', applicationMachine]);
+  readonly machines = new EmulatedMachines([...ids, 'old', applicationMachine, 'other']);
   /** Resolves to the output of `follow` when it exits with status 0. */
   #following = Promise.resolve('');
 
@@ -45,13 +45,13 @@ export class MigrationGuide {
       .replace('TOKEN', this.token);
   }
 
-  async startRedis(): Promise<void> {
+  async startRedis(machine = 'old'): Promise<void> {
     const settings = ['--save', '', '--protected-mode', 'no', '--repl-diskless-sync-delay', '0'];
-    spawn('nsenter', ['--net=/run/netns/old', join(pinnedRedisFolder, 'redis-server'), ...settings], {
-      cwd: this.machines.pathOn('old', '/var/lib'),
+    spawn('nsenter', [`--net=/run/netns/${machine}`, join(pinnedRedisFolder, 'redis-server'), ...settings], {
+      cwd: this.machines.pathOn(machine, '/var/lib'),
       stdio: 'ignore',
     });
-    await eventually(() => this.machines.run(admin, 'redis-cli -h old ping'));
+    await eventually(() => this.machines.run(admin, `redis-cli -h ${machine} ping`));
   }
 
   plan(): Promise<string> {
@@ -69,8 +69,7 @@ export class MigrationGuide {
 
   async copy(): Promise<void> {
     const [follow = '', check = ''] = readCodeBlocks(page, '3. Copy', 2);
-    this.#following = this.type(`echo $$ > /run/follow.pid\nexec 2> /run/follow.log ${follow}`);
-    await this.#waitForLag(/ s behind/);
+    await this.#startFollowing(follow);
     await eventually(async () => {
       // A busy machine can delay a copy, and so shift its expiry time, by more than the second that the check allows.
       const report = await this.type(`${check.trim()} || true`);
@@ -84,11 +83,42 @@ export class MigrationGuide {
 
   /** The application must be stopped. Afterwards, Redis is unreachable. */
   async cutOver(): Promise<void> {
-    const { machines } = this;
+    await this.#stopFollowing();
+    this.machines.setLink('old', 'down');
+  }
+
+  /** Moves database 0 of a second server and rolls it back, while its database 1 stays, and the cluster has a key of the same name. */
+  async moveSecondServer(): Promise<void> {
+    const [copy = '', check = '', rollBack = ''] = readCodeBlocks(
+      page,
+      'A second server, or a shared one',
+      3,
+    );
+    const [plan = '', follow = ''] = copy.split('\n');
+    await this.startRedis('other');
+    await this.type('redis-cli -h other mset celery second done 1 && redis-cli -h other -n 1 set stays 1');
+    await eventually(() => this.type('mini-dynamo put celery first'));
+    await this.type(plan);
+    await this.#startFollowing(follow);
+    assert.match(await this.type(check), /^2 keys are equal, 0 differ/);
+    await this.#stopFollowing();
+    await this.type('mini-dynamo put @db3/celery moved && mini-dynamo delete @db3/done');
+    assert.match(await this.type(rollBack), /^errors: 0,/m);
+    const read =
+      'redis-cli -h other mget celery done && redis-cli -h other -n 1 get stays && mini-dynamo get celery';
+    assert.equal(await this.type(read), 'moved\n\n1\nfirst');
+  }
+
+  async #startFollowing(command: string): Promise<void> {
+    await this.type('rm -f /run/follow.log');
+    this.#following = this.type(`echo $$ > /run/follow.pid\nexec 2> /run/follow.log ${command}`);
+    await this.#waitForLag(/ s behind/);
+  }
+
+  async #stopFollowing(): Promise<void> {
     await this.#waitForLag(/^0\.0 s behind/);
-    process.kill(Number(machines.read(admin, '/run/follow.pid')), 'SIGINT');
+    process.kill(Number(this.machines.read(admin, '/run/follow.pid')), 'SIGINT');
     assert.match(await this.#following, /The cluster has caught up with the server\./);
-    machines.setLink('old', 'down');
   }
 
   /** The application must be stopped. Afterwards, all nodes are down. */
@@ -96,7 +126,7 @@ export class MigrationGuide {
     const [save = '', load = ''] = readCodeBlocks(page, '6. Roll back', 2);
     this.machines.setLink('old', 'up');
     await this.type(save);
-    assert.match(await this.type(load), /^OK\n[^]*^errors: 0,/m);
+    assert.match(await this.type(load), /^errors: 0,/m);
     for (const id of ids) await this.#kill(id);
   }
 

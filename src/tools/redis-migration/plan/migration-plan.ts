@@ -3,11 +3,12 @@
 import { defaultUser } from '../../../frontends/access/users.ts';
 import { databaseCount } from '../../../frontends/redis/databases/database.ts';
 import { UsageFailure } from '../../../program/command-failure.ts';
+import { KeyScope } from '../key-scope.ts';
 import { RedisClient, type RedisServer } from '../redis-client.ts';
 import { passwordVariable } from '../redis-url.ts';
 import { RedisError } from '../resp.ts';
 import { countKeys, parseInfo } from '../server-state.ts';
-import { encodeKeyId } from '../store-keys.ts';
+import { encodeKeyId, type RedisKey } from '../store-keys.ts';
 import { PacedReader, type Pacing } from './paced-reader.ts';
 import { chooseQueueGroups, recognizeQueue, type QueueGroups } from './queue-groups.ts';
 import { findRefusedKeys } from './refused-keys.ts';
@@ -24,12 +25,18 @@ export interface MigrationPlan extends RefusedCommands, QueueGroups, SourceSetti
   readonly refusedCount: number;
   /** The first refused keys, by `encodeKeyId`, each with the reason. */
   readonly refused: ReadonlyMap<string, string>;
+  /** The keys that the cluster has too, with another value (collisions.ts). Absent if no cluster was compared. */
+  readonly collisions?: readonly RedisKey[];
   /** What could not be read, each with the reason. */
   readonly unread: ReadonlyMap<string, string>;
 }
 
 /** Throws `UsageFailure` if the login fails, and `CommandFailure` if the connection is lost or the task is interrupted. */
-export async function planMigration(server: RedisServer, pacing: Pacing): Promise<MigrationPlan> {
+export async function planMigration(
+  server: RedisServer,
+  pacing: Pacing,
+  scope = KeyScope.whole,
+): Promise<MigrationPlan> {
   using client = await RedisClient.connect(server);
   const greeting = await client.call('PING');
   if (greeting instanceof RedisError && greeting.message.startsWith('NOAUTH'))
@@ -42,14 +49,16 @@ export async function planMigration(server: RedisServer, pacing: Pacing): Promis
   const commands = findRefusedCommands(commandStats, allModules);
   const keyspace = await readInfo(reader, 'keyspace');
   const { keyCounts } = parseInfo(keyspace ?? '');
-  const databases =
+  const serverDatabases =
     keyspace === undefined
       ? Array.from({ length: databaseCount }, (_, index) => index)
       : [...keyCounts.keys()];
+  const databases = serverDatabases.filter((database) => scope.toClusterDatabase(database) !== undefined);
   const refused = new Map<string, string>();
   const queues = new Set<string>();
   let [scannedCount, refusedCount] = [0, 0];
-  for await (const keys of reader.scan(databases)) {
+  for await (const page of reader.scan(databases)) {
+    const keys = page.flatMap((key) => scope.toClusterKey(key) ?? []);
     for (const [key, reason] of await findRefusedKeys(reader, keys)) {
       if (!refused.has(encodeKeyId(key))) refusedCount++;
       if (refused.size < listedKeysMax) refused.set(encodeKeyId(key), reason);

@@ -1,0 +1,66 @@
+/**
+ * Finds the data that a sync would destroy although no earlier run of `follow` has written it. Such foreign keys and function libraries belong
+ * to another application, or have been written since a cut-over, so the cluster has their only copy.
+ */
+
+import { forEachConcurrently } from '../retrying-client.ts';
+import type { CheckpointStore } from './checkpoint-store.ts';
+import { hasOtherValue } from './compare-stores.ts';
+import type { DatabaseClients } from './database-clients.ts';
+import { KeySource } from './key-source.ts';
+import type { NodeClients } from './node-clients.ts';
+import { toList } from './plan/paced-reader.ts';
+import { scanClusterKeys } from './scan-keys.ts';
+import { formatKey, type RedisKey } from './store-keys.ts';
+
+export interface Sides {
+  readonly server: DatabaseClients;
+  readonly node: NodeClients;
+  /** It must have read the saved position. */
+  readonly checkpointStore: CheckpointStore;
+}
+
+/** Lists the colliding keys of the scope: the foreign keys that have another value on the server. */
+export async function listCollisions(sides: Sides): Promise<readonly RedisKey[]> {
+  const collisions: RedisKey[] = [];
+  for await (const keys of scanClusterKeys(sides.node, sides.server.scope))
+    collisions.push(...(await selectCollisions(await sides.checkpointStore.selectForeign(keys), sides)));
+  return collisions;
+}
+
+export async function selectCollisions(
+  foreignKeys: readonly RedisKey[],
+  { server, node }: Sides,
+): Promise<readonly RedisKey[]> {
+  const source = new KeySource(server);
+  const missing = new Set(await source.findMissing(foreignKeys));
+  const collisions = new Set<RedisKey>();
+  await forEachConcurrently(foreignKeys, async (key) => {
+    if (!missing.has(key) && (await hasOtherValue(key, { source, cluster: node }))) collisions.add(key);
+  });
+  return foreignKeys.filter((key) => collisions.has(key));
+}
+
+/** The code of each function library, by name. Empty if the server has no functions, or does not show them to this user. */
+export async function fetchLibraries(clients: DatabaseClients): Promise<ReadonlyMap<string, string>> {
+  const reply = await (await clients.get(0)).call('FUNCTION', 'LIST', 'WITHCODE');
+  return new Map(
+    toList(reply).map((library) => {
+      const fields = toList(library).map(String);
+      const readField = (name: string): string =>
+        fields[fields.findIndex((field, index) => index % 2 === 0 && field === name) + 1] ?? '';
+      return [readField('library_name'), readField('library_code')];
+    }),
+  );
+}
+
+const namedKeysMax = 20;
+
+/** Names the first keys, one on each line. */
+export function formatKeyList(keys: readonly RedisKey[]): string {
+  const rest = keys.length > namedKeysMax ? [`and ${keys.length - namedKeysMax} more`] : [];
+  return [...keys.slice(0, namedKeysMax).map(formatKey), ...rest].map((line) => `\n  ${line}`).join('');
+}
+
+export const scopeAdvice =
+  'If the cluster serves other applications, give this one a database or prefix of its own, for example with --db 0:3.';

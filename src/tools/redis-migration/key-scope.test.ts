@@ -1,0 +1,79 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import fc from 'fast-check';
+
+import { restrictToScope } from './command-effects.ts';
+import { findCommonPrefix, toServerStoredKey } from './export-scope.ts';
+import { KeyScope } from './key-scope.ts';
+import { toValidStoredKey, type RedisKey } from './store-keys.ts';
+
+const keyIn = (database: number, name: string): RedisKey => ({ database, key: Buffer.from(name) });
+
+test('a scope is refused if it is malformed, or would merge databases', () => {
+  for (const db of [
+    ['16'],
+    ['0:16'],
+    ['-1'],
+    ['0:'],
+    ['0,1'],
+    [''],
+    ['0:3', '1:3'],
+    ['0:3', '0:4'],
+    ['1', '1'],
+  ])
+    assert.throws(() => KeyScope.parse({ db }), { name: 'UsageFailure' }, db.join(' '));
+  assert.throws(() => KeyScope.parse({ prefix: [''] }), /must not be empty/);
+});
+
+test('an export gives each key of the scope the name that it had on the server, and has no other key', () => {
+  const all = Array.from({ length: 16 }, (_, index) => index);
+  const numbers = fc.shuffledSubarray(all, { minLength: 3, maxLength: 3 });
+  const text = fc.stringMatching(/^[ab]{1,3}$/);
+  const cases = fc.tuple(
+    numbers,
+    numbers,
+    fc.integer({ min: 1, max: 3 }),
+    fc.array(text, { maxLength: 2 }),
+    text,
+  );
+  fc.assert(
+    fc.property(cases, ([sources, targets, count, prefix, name]) => {
+      const db = sources.slice(0, count).map((source, index) => `${source}:${targets[index]}`);
+      const scope = KeyScope.parse({ db, prefix });
+      assert.equal(KeyScope.parse({ db: db.toReversed(), prefix: prefix.toReversed() }).id, scope.id);
+      const hasPrefix = prefix.length === 0 || prefix.some((start) => name.startsWith(start));
+      for (const database of all) {
+        const source = hasPrefix ? sources[targets.slice(0, count).indexOf(database)] : undefined;
+        const stored = toValidStoredKey(keyIn(database, name));
+        assert.deepEqual(
+          toServerStoredKey(stored, scope),
+          source === undefined ? undefined : toValidStoredKey(keyIn(source, name)),
+        );
+        if (source === undefined) continue;
+        assert.deepEqual(scope.toClusterKey(keyIn(source, name)), keyIn(database, name));
+        assert.ok(String(stored).startsWith(findCommonPrefix(scope)));
+      }
+    }),
+  );
+});
+
+test('a command affects only the scope, and crosses it if it also uses other keys, or swaps a database out', () => {
+  const scope = KeyScope.parse({ db: ['0:3'], prefix: ['a'] });
+  for (const [effect, expected] of [
+    [{ keys: [keyIn(0, 'a1')] }, { effect: { keys: [keyIn(3, 'a1')] } }],
+    [{ keys: [keyIn(0, 'b'), keyIn(3, 'a1')] }, { effect: { keys: [] } }],
+    [
+      { keys: [keyIn(0, 'a1'), keyIn(0, 'b')] },
+      { effect: { keys: [keyIn(3, 'a1')] }, crossing: { inside: '"a1"', outside: '"b"' } },
+    ],
+    [{ databases: [0, 1, 2, 3] }, { effect: { databases: [3] } }],
+    [{ databases: [3] }, { effect: { keys: [] } }],
+    [
+      { databases: [1, 0], isSwap: true },
+      { effect: { databases: [3] }, crossing: { inside: 'database 0', outside: 'database 1' } },
+    ],
+    ['libraries', { effect: { keys: [] } }],
+  ] as const)
+    assert.deepEqual(restrictToScope(effect, scope), expected);
+});
