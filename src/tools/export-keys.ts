@@ -39,7 +39,7 @@ export interface ExportOptions {
   readonly task: LongTask;
   /** The key prefix, not yet percent-encoded. */
   readonly prefix: string;
-  /** Chooses among the keys with the prefix; all by default. */
+  /** Chooses among the keys with the prefix; all by default. It may refuse a key by throwing `StoreError`. */
   readonly selects?: (key: Uint8Array) => boolean;
   /** The cursor to resume from; undefined to start at the first page. */
   readonly from: string | undefined;
@@ -74,8 +74,8 @@ export async function exportKeys(options: ExportOptions): Promise<ExportResult> 
       isPartial ||= page.partial === true;
       await forEachConcurrently(page.keys, async (fields) => {
         const key = parseKeyFields(fields);
-        if (options.selects?.(key) === false) return;
         try {
+          if (options.selects?.(key) === false) return;
           if (await exportKey(client, key, write)) keyCount++;
         } catch (error) {
           if (!(error instanceof KeyRefusedError) && !(error instanceof StoreError)) throw error;

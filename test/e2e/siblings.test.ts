@@ -82,7 +82,7 @@ test('writes through two nodes stay as siblings until a write that has seen both
     run('put', 'cart/eve', 'rice', '--node', 'n2'),
   ]);
   const several = await run('get', 'cart/eve');
-  assert.equal(several.code, 1);
+  assert.equal(several.code, 3);
   assert.ok(['tea', 'rice'].every((value) => several.stdout.includes(value)));
   const seen = /--context (\S+)/.exec(several.stderr)?.[1] ?? '';
   assert.ok(several.stderr.includes(` --config ${cluster.local.configPath}`), several.stderr);
@@ -112,7 +112,7 @@ test('writes through two nodes stay as siblings until a write that has seen both
   await Promise.all([run('put', 'notes/1', 'a', '--node', 'n1'), run('put', 'notes/1', 'b', '--node', 'n2')]);
   const isIn = async (): Promise<boolean> => {
     const { code, stdout } = await run('get', 'notes/1', '--node', 'n3');
-    return code === 1 && stdout.includes('a') && stdout.includes('b');
+    return code === 3 && stdout.includes('a') && stdout.includes('b');
   };
   await until(isIn, 'n3 shows both values');
   assert.match((await run('members')).stdout, /^Keys under cart\/, notes\/ keep siblings/m);

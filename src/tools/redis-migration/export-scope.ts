@@ -1,17 +1,20 @@
 /** Applies a scope (key-scope.ts) to an export: which stored keys it has, under which names, and how a rollback empties the scope in Redis. */
 
-import { databases, findDatabase, toStoredKey } from '../../frontends/redis/databases/database.ts';
+import { databases, findDatabase } from '../../frontends/redis/databases/database.ts';
 import type { KeyScope } from './key-scope.ts';
 import { encodeCommand } from './resp.ts';
+import { toValidStoredKey } from './store-keys.ts';
 
-/** The stored key with its database's number on the server. Undefined if the key is outside the scope. */
+/**
+ * The stored key with its database's number on the server. Undefined if the key is outside the scope. Throws `StoreError` for a name that
+ * would be taken for another database's.
+ */
 export function toServerStoredKey(storedKey: Uint8Array, scope: KeyScope): Uint8Array | undefined {
   if (scope.isWhole) return storedKey;
   const source = findDatabase(storedKey);
   const key =
     source && scope.toServerKey({ database: source.index, key: storedKey.subarray(source.prefix.length) });
-  const target = key && databases[key.database];
-  return key && target && toStoredKey(target, key.key);
+  return key && toValidStoredKey(key);
 }
 
 /** A prefix of all stored keys in the scope, by which the nodes can shorten their listing. */

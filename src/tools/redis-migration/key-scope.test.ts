@@ -77,3 +77,8 @@ test('a command affects only the scope, and crosses it if it also uses other key
   ] as const)
     assert.deepEqual(restrictToScope(effect, scope), expected);
 });
+
+test('an export refuses a key whose name would put it into another database', () => {
+  const scope = KeyScope.parse({ db: ['0:3'] });
+  assert.throws(() => toServerStoredKey(Buffer.from('@db3/@db1/a'), scope), /reserved prefix/);
+});
