@@ -131,18 +131,26 @@ test('keys that only the cluster has stay, unless they are to be deleted', async
 
 const unconfirmedLoss = /Nothing was deleted or replaced.*--accept-loss/s;
 
+/** Stops a follower once it has synced, so that one which should have refused fails the test instead of running on. */
+async function syncOnce({ shown, result, stop }: FollowerHandle): Promise<FollowResult> {
+  let hasFailed = false;
+  result.catch(() => (hasFailed = true));
+  await until(() => hasFailed || shown() !== '');
+  return await stop();
+}
+
 test('a first sync names the keys that it would replace or delete, and writes nothing', async (t) => {
   const [server, cluster] = await bothSides(t);
   for (const key of ['celery', 'equal', 'jobs']) await cluster.request('PUT', `/kv/${key}`, { body: '1' });
   await server.write('SET', 'celery', '2');
   for (const key of ['equal', 'new']) await server.write('SET', key, '1');
   await assert.rejects(
-    startFollower(t, server, cluster, false).result,
+    syncOnce(startFollower(t, server, cluster, false)),
     /has 1 keys .*another value.*\n {2}"celery"\n.*--db 0:3.*--accept-loss/s,
   );
   await server.write('DEL', 'celery');
   await cluster.request('DELETE', '/kv/celery');
-  await assert.rejects(startFollower(t, server, cluster).result, /would delete 1 keys .*\n {2}"jobs"\n/);
+  await assert.rejects(syncOnce(startFollower(t, server, cluster)), /would delete 1 keys .*\n {2}"jobs"\n/);
   assert.deepEqual([valueIn(cluster, 'jobs'), valueIn(cluster, 'new')], ['1', undefined]);
   const { stop, shown } = startFollower(t, server, cluster, true, true);
   await until(() => shown() !== '');
@@ -194,9 +202,9 @@ test('a first sync replaces and deletes no function library of the cluster', asy
     `#!lua name=shop\nredis.register_function('f', function() return ${result} end)`;
   using clients = new DatabaseClients({ address: { host: '127.0.0.1', port: cluster.port } });
   await (await clients.get(0)).callOrThrow('FUNCTION', 'LOAD', codeOf(1));
-  await assert.rejects(startFollower(t, server, cluster).result, /function library "shop"/);
+  await assert.rejects(syncOnce(startFollower(t, server, cluster)), /function library "shop"/);
   await server.write('FUNCTION', 'LOAD', codeOf(2));
-  await assert.rejects(startFollower(t, server, cluster, false).result, /function library "shop"/);
+  await assert.rejects(syncOnce(startFollower(t, server, cluster, false)), /function library "shop"/);
 });
 
 test('a server that restarts empty causes no deletes without --accept-loss [slow]', async (t) => {
