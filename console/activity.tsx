@@ -1,21 +1,22 @@
 /** The bottom pane: a command line, failed and slow requests, BullMQ queues, and pub/sub messages. */
 
 import type { JSX } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import type { RecentRequest, ClusterSnapshot } from './cluster-snapshot.ts';
 import { CommandLine } from './command-line.tsx';
 import { escapeName } from './escapes.ts';
 import { toDisplayName } from './key-names.ts';
-import { errorMessage, send } from './api-client.ts';
+import { Messages } from './messages.tsx';
 import { formatRequestCount, countFailed, countSlow } from './failure-counts.ts';
-import { describeEmptyFailureList } from './incident.ts';
+import { describeCoverage, describeEmptyFailureList } from './incident.ts';
 import { QueueSearch } from './queue-search.ts';
 import { fetchQueueCounts, type QueueCounts } from './queues.ts';
+import { describeWait } from './queue-value.tsx';
 import { groupSlowRequests, type SlowGroup } from './slow-groups.ts';
 import { usePolling } from './use-polling.ts';
 import { isIdle } from './user-activity.ts';
 import { Table, type Column } from './table.tsx';
-import { formatCount, formatDuration, formatTime } from './format.ts';
+import { formatCount, formatTime } from './format.ts';
 
 export type Tab = 'commands' | 'failed' | 'slow' | 'queues' | 'messages';
 
@@ -23,6 +24,8 @@ export interface QueueScan {
   readonly queues: readonly QueueCounts[];
   /** The fraction of all keys that the search has scanned. */
   readonly progress: number;
+  /** Why the latest poll failed; empty if it succeeded. */
+  readonly errorText: string;
 }
 
 interface ActivityProps {
@@ -38,12 +41,14 @@ const scanIntervalMs = { background: 5_000, foreground: 1_000 } as const;
 
 export function ActivityPane({ snapshot, queueScan, tab, onTab, onOpen }: ActivityProps): JSX.Element {
   const { failed } = snapshot.requests;
+  const hasOpenedMessages = useRef(false);
+  hasOpenedMessages.current ||= tab === 'messages';
   const failedJobs = queueScan.queues.reduce((sum, queue) => sum + queue.failed, 0);
   const tabs: readonly (readonly [tab: Tab, title: string, count: string, isTrouble: boolean])[] = [
     ['commands', 'Commands', '', false],
     ['failed', 'Failed', formatRequestCount(countFailed(snapshot.requests)), failed.length > 0],
     ['slow', 'Slow', formatRequestCount(countSlow(snapshot.requests)), false],
-    ['queues', 'Queues', failedJobs === 0 ? '' : `${failedJobs} failed`, true],
+    ['queues', 'Queues', failedJobs === 0 || queueScan.errorText !== '' ? '' : `${failedJobs} failed`, true],
     ['messages', 'Messages', '', false],
   ];
   const onTabKey = (event: KeyboardEvent): void => {
@@ -85,7 +90,7 @@ export function ActivityPane({ snapshot, queueScan, tab, onTab, onOpen }: Activi
           ))}
         {tab === 'slow' && <SlowGroups snapshot={snapshot} onOpen={onOpen} />}
         {tab === 'queues' && <Queues {...queueScan} onOpen={onOpen} />}
-        {tab === 'messages' && <Messages />}
+        <div hidden={tab !== 'messages'}>{hasOpenedMessages.current && <Messages />}</div>
       </div>
     </section>
   );
@@ -161,7 +166,14 @@ function Reason({ reason, phases_ms: phases = {} }: RecentRequest): JSX.Element 
 function SlowGroups({ snapshot, onOpen }: Pick<ActivityProps, 'snapshot' | 'onOpen'>): JSX.Element {
   const [openName, setOpenName] = useState<string>();
   const groups = groupSlowRequests(snapshot.requests.slow, snapshot.traffic?.findings);
-  if (groups.length === 0) return <p>No request took more than 0.1 s in the last 10 minutes.</p>;
+  if (groups.length === 0)
+    return (
+      <p>
+        {snapshot.isUnreachable
+          ? 'Slow requests are unknown while this node is not responding.'
+          : `No request took more than 0.1 s ${describeCoverage(snapshot.requests)}`}
+      </p>
+    );
   const { isLowerBound } = countSlow(snapshot.requests);
   const advise = (group: SlowGroup): string => [group.cause, group.remedy].filter(Boolean).join('. ');
   const columns: readonly Column<SlowGroup>[] = [
@@ -236,24 +248,30 @@ function Request({ onOpen, ...request }: RequestRow): JSX.Element {
   );
 }
 
-/** Polls for BullMQ queues and their job counts. While the node is unreachable, returns the last known counts. */
+/** Polls for BullMQ queues and their job counts. After a failure, returns the last known counts. */
 export function useQueues(tab: Tab): QueueScan {
   const [search] = useState(() => new QueueSearch());
   // Someone who has opened the tab is waiting for the first full scan, even without touching the page.
   const shouldScan = (): boolean => !isIdle() || (tab === 'queues' && search.progress < 1);
-  const read = async (): Promise<QueueScan> => ({
+  const read = async (): Promise<Omit<QueueScan, 'errorText'>> => ({
     queues: await fetchQueueCounts(shouldScan() ? await search.scanNext() : search.names),
     progress: search.progress,
   });
-  const { value } = usePolling(
+  const { value, errorText } = usePolling(
     read,
     [],
     tab === 'queues' ? scanIntervalMs.foreground : scanIntervalMs.background,
   );
-  return value ?? { queues: [], progress: 0 };
+  return { queues: [], progress: 0, ...value, errorText };
 }
 
-function Queues({ queues, progress, onOpen }: QueueScan & Pick<ActivityProps, 'onOpen'>): JSX.Element {
+function Queues({
+  queues,
+  progress,
+  errorText,
+  onOpen,
+}: QueueScan & Pick<ActivityProps, 'onOpen'>): JSX.Element {
+  if (errorText !== '') return <p class="trouble">The queues and their jobs are unknown: {errorText}</p>;
   if (queues.length === 0 && progress < 1)
     return (
       <p>
@@ -285,105 +303,12 @@ function Queues({ queues, progress, onOpen }: QueueScan & Pick<ActivityProps, 'o
         { title: 'Waiting', className: 'n', cell: ({ waiting }) => formatCount(waiting) },
         { title: 'Delayed', className: 'n wide', cell: ({ delayed }) => formatCount(delayed) },
         {
-          title: 'Longest wait',
-          className: 'wide grow',
-          cell: ({ oldestMs }) =>
-            oldestMs === undefined ? 'no waiting jobs' : formatDuration(Date.now() - oldestMs),
+          title: 'Waiting for children',
+          className: 'n wide',
+          cell: (queue) => formatCount(queue['waiting-children']),
         },
+        { title: 'Longest wait', className: 'wide grow', cell: describeWait },
       ]}
     />
-  );
-}
-
-interface ReceivedMessage {
-  readonly number: number;
-  readonly atMs: number;
-  readonly channel: string;
-  readonly message: string;
-}
-
-const messagesMax = 200;
-
-/** The pub/sub tab. It holds a subscription only while it is visible. */
-function Messages(): JSX.Element {
-  const [pattern, setPattern] = useState('*');
-  const [activePattern, setActivePattern] = useState('*');
-  const [messages, setMessages] = useState<readonly ReceivedMessage[]>([]);
-  const [status, setStatus] = useState('Connecting…');
-  const channel = useRef<HTMLInputElement>(null);
-  const message = useRef<HTMLInputElement>(null);
-  useEffect(() => {
-    const source = new EventSource(`messages?pattern=${encodeURIComponent(activePattern)}`);
-    source.addEventListener('open', () => setStatus(`Listening to ${activePattern}`));
-    source.addEventListener('error', () =>
-      setStatus(`Can’t subscribe to ${activePattern}: permission denied, or the node is unreachable.`),
-    );
-    source.addEventListener('message', ({ data }: MessageEvent<string>) => {
-      const event = JSON.parse(data) as Partial<
-        Record<'channel' | 'channel_base64' | 'message' | 'message_base64', string>
-      >;
-      const next = {
-        atMs: Date.now(),
-        channel: event.channel ?? `base64:${event.channel_base64}`,
-        message: event.message ?? `base64:${event.message_base64}`,
-      };
-      setMessages((previous) =>
-        [{ ...next, number: (previous[0]?.number ?? 0) + 1 }, ...previous].slice(0, messagesMax),
-      );
-    });
-    return () => source.close();
-  }, [activePattern]);
-  const publish = (event: Event): void => {
-    event.preventDefault();
-    const name = channel.current?.value ?? '';
-    if (name === '') return;
-    send(`messages?channel=${encodeURIComponent(name)}`, {
-      method: 'POST',
-      body: message.current?.value ?? '',
-    })
-      .then(async (reply) => ((await reply.json()) as { delivered: number }).delivered)
-      .then(
-        (count) => setStatus(`Delivered to ${count} ${count === 1 ? 'subscriber' : 'subscribers'}.`),
-        (error: unknown) => setStatus(errorMessage(error)),
-      );
-  };
-  return (
-    <>
-      <div class="facts">
-        <form
-          onSubmit={(event) => {
-            event.preventDefault();
-            setActivePattern(pattern || '*');
-          }}
-        >
-          <label>
-            Channels{' '}
-            <input
-              class="field"
-              value={pattern}
-              onInput={({ currentTarget }) => setPattern(currentTarget.value)}
-            />
-          </label>{' '}
-          <button>Listen</button>
-        </form>
-        <form onSubmit={publish}>
-          <input class="field" aria-label="Channel" placeholder="channel" ref={channel} />{' '}
-          <input class="field" aria-label="Message" placeholder="message" ref={message} />{' '}
-          <button>Send</button>
-        </form>
-        <p role="status" class="faint">
-          {status}
-        </p>
-      </div>
-      <Table
-        rows={messages}
-        keyOf={({ number }) => String(number)}
-        columns={[
-          { title: 'When', cell: ({ atMs }) => formatTime(atMs) },
-          { title: 'Channel', cell: (event) => <code>{escapeName(event.channel)}</code> },
-          { title: 'Message', className: 'grow', cell: (event) => <code>{event.message}</code> },
-        ]}
-      />
-    </>
   );
 }

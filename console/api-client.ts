@@ -1,6 +1,7 @@
 /** HTTP client for the node that serves the console. URLs are relative, since a proxy may serve the node under a path prefix. */
 
 import { toKeyBytes, toDisplayName } from './key-names.ts';
+import { session } from './session.ts';
 
 /**
  * The request timeout, which is long enough for a busy node. The console's alarm banner (incident.ts) reports an unreachable node much
@@ -22,6 +23,9 @@ export class ApiError extends Error {
   }
 }
 
+/** The node wants a login, or refuses the one that was sent. */
+export class LoginError extends ApiError {}
+
 /** No reply arrived. The request may still have taken effect. */
 export class UnreachableError extends Error {}
 
@@ -41,9 +45,12 @@ export async function send(path: string, init: RequestInit = {}): Promise<Respon
   const headers = new Headers(init.headers);
   // The nodes leave requests with this name out of their traffic statistics.
   headers.set('X-Client-Name', 'console');
+  const { authorization } = session.value;
+  if (authorization !== undefined && !headers.has('Authorization'))
+    headers.set('Authorization', authorization);
   let reply: Response;
   try {
-    reply = await fetch(path, { cache: 'no-store', ...init, headers, signal });
+    reply = await fetch(toUrl(path), { cache: 'no-store', ...init, headers, signal });
   } catch (error) {
     if (error instanceof DOMException && error.name === 'AbortError') throw error;
     throw new UnreachableError('The node is not responding.');
@@ -52,12 +59,18 @@ export async function send(path: string, init: RequestInit = {}): Promise<Respon
   throw await parseApiError(reply);
 }
 
+/** Resolves a relative path. `fetch` cannot do so itself if the page's URL has a user name. */
+export function toUrl(path: string): string {
+  return typeof location === 'undefined' ? path : new URL(path, location.origin + location.pathname).href;
+}
+
 async function parseApiError(reply: Response): Promise<ApiError> {
   const text = (await reply.text()).trim();
+  const Failure = reply.headers.has('www-authenticate') ? LoginError : ApiError;
   if (reply.headers.get('content-type')?.includes('json') !== true)
-    return new ApiError(reply.status, '', text);
+    return new Failure(reply.status, '', text);
   const { code = '', message = text } = JSON.parse(text) as { code?: string; message?: string };
-  return new ApiError(reply.status, code, message);
+  return new Failure(reply.status, code, message);
 }
 
 export async function fetchJson<Page>(path: string, init?: RequestInit): Promise<Page> {
@@ -85,6 +98,13 @@ export async function runAll(
     replies.push(...(await post<{ replies: readonly Reply[] }>('commands', body, signal)).replies);
   }
   return replies;
+}
+
+/** Runs reads. Throws on an error reply, so that no failure passes for an empty result. A key of another type reads as nil. */
+export async function readAll(commands: readonly (readonly Arg[])[]): Promise<readonly Reply[]> {
+  return (await runAll(commands)).map((reply) =>
+    isError(reply) && reply.error.startsWith('WRONGTYPE') ? null : throwIfError(reply),
+  );
 }
 
 /** Runs one command. Throws on an error reply. */

@@ -8,8 +8,9 @@ import type {
   UserPage,
 } from '../src/frontends/http/console/console-schemas.ts';
 import type { TrafficPage } from '../src/frontends/http/console/traffic-schemas.ts';
-import { UnreachableError, fetchJson, ApiError } from './api-client.ts';
+import { UnreachableError, fetchJson, ApiError, LoginError, toUrl } from './api-client.ts';
 import { markUnreachable, type ClusterSnapshot } from './cluster-snapshot.ts';
+import { requireLogin } from './login.tsx';
 import { applyFindings, listFindings } from './traffic.ts';
 import { sleepUntilVisible, usePolling } from './use-polling.ts';
 
@@ -37,8 +38,10 @@ export function useCluster(): ClusterSnapshot {
     let isCancelled = false;
     void (async () => {
       for (let last = emptySnapshot; !isCancelled;) {
-        last = await fetchSnapshot(last);
-        setSnapshot(last);
+        const next = await fetchSnapshot(last);
+        if (isCancelled) return;
+        if (next === undefined) return requireLogin();
+        setSnapshot((last = next));
         await sleepUntilVisible(pollIntervalMs);
       }
     })();
@@ -59,10 +62,12 @@ export function useCluster(): ClusterSnapshot {
   return { ...snapshot, traffic, cluster: { ...cluster, members } };
 }
 
-async function fetchSnapshot(last: ClusterSnapshot): Promise<ClusterSnapshot> {
+/** Resolves to undefined if the node does not accept the user. */
+async function fetchSnapshot(last: ClusterSnapshot): Promise<ClusterSnapshot | undefined> {
   const init = { signal: AbortSignal.timeout(timeoutMs) };
   try {
-    const user = last.user ?? (await fetchJson<UserPage>('user', init));
+    const user = await fetchUser(init);
+    if (user === undefined) return undefined;
     const [cluster, requests, { caches }, ready] = await Promise.all([
       user.monitor ? fetchJson<ClusterStats>('debug/cluster', init) : undefined,
       fetchJson<RequestsPage>('debug/requests', init),
@@ -73,18 +78,28 @@ async function fetchSnapshot(last: ClusterSnapshot): Promise<ClusterSnapshot> {
     const remarksSinceMs = cluster?.remarks[0] === undefined ? undefined : (last.remarksSinceMs ?? atMs);
     return { ...last, cluster, requests, caches, user, ready, isUnreachable: false, atMs, remarksSinceMs };
   } catch (error) {
-    // The user's permissions have changed, or the user must authenticate again.
-    if (error instanceof ApiError && error.status < 500) return { ...last, user: undefined };
+    // The user's permissions have just changed.
+    if (error instanceof ApiError && error.status < 500) return last;
     // A proxy answers for a dead node with an error of its own, such as 502.
     const isUnreachable = error instanceof UnreachableError || Date.now() - last.atMs > timeoutMs;
     return isUnreachable ? { ...last, isUnreachable } : last;
   }
 }
 
+async function fetchUser(init: RequestInit): Promise<UserPage | undefined> {
+  try {
+    return await fetchJson<UserPage>('user', { ...init, headers: { Accept: 'application/json' } });
+  } catch (error) {
+    if (error instanceof LoginError || (error instanceof ApiError && error.code === 'LOGIN_BLOCKED'))
+      return undefined;
+    throw error;
+  }
+}
+
 /** Fetches `/ready`. It calls `fetch` directly because the body is needed even if the status is 503 (no quorum). */
 async function fetchReadiness(): Promise<ClusterSnapshot['ready']> {
   try {
-    const reply = await fetch('ready', { signal: AbortSignal.timeout(timeoutMs) });
+    const reply = await fetch(toUrl('ready'), { signal: AbortSignal.timeout(timeoutMs) });
     return (await reply.json()) as ClusterSnapshot['ready'];
   } catch {
     throw new UnreachableError('The node is not responding.');

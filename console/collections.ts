@@ -1,6 +1,8 @@
 /** Reads hashes, lists, sets and sorted sets page by page, and applies edits to individual elements. */
 
 import {
+  expiryColumn,
+  findDuplicateName,
   hashPlanner,
   listPlanner,
   setPlanner,
@@ -10,10 +12,13 @@ import {
   type Element,
   type Planner,
 } from './element-changes.ts';
-import { formatDuration, escapeGlob } from './format.ts';
-import { throwIfError, toList, run, runAll, toText, toArg, type Reply, type Arg } from './api-client.ts';
+import { formatDuration, parseDurationMs, toSearchGlob } from './format.ts';
+import { ConflictError, savePlan } from './save.ts';
+import { toList, run, toText, toArg, type Reply, type Arg } from './api-client.ts';
 
 export const pageLength = 200;
+const searchBatchLength = 2_000;
+const searchBatchesMax = 100;
 
 export interface Page {
   readonly elements: readonly Element[];
@@ -28,8 +33,8 @@ export interface CollectionKind {
   /** Whether the first column shows each element's position. */
   readonly hasPositions: boolean;
   readonly read: (name: string, from: string) => Promise<Page>;
-  /** Finds the elements that contain `text`. In a list, only exact matches are found. */
-  readonly find: (name: string, text: string) => Promise<readonly Element[]>;
+  /** Finds the elements that contain `text`, or that match it if it has the wildcard `*`. */
+  readonly find: (name: string, from: string, text: string) => Promise<Page>;
   readonly planner: Planner;
 }
 
@@ -39,12 +44,9 @@ export const collections: Readonly<Record<string, CollectionKind>> = {
     element: 'field',
     columns: ['Field', 'Value', 'Expires'],
     hasPositions: false,
-    read: async (name, from) => {
-      const { elements, next } = await scanPage('HSCAN', name, from, parsePairs);
-      return { elements: await withExpiries(name, elements), next };
-    },
-    find: async (name, text) =>
-      await withExpiries(name, await searchElements('HSCAN', name, text, parsePairs)),
+    read: async (name, from) => await withExpiries(name, await scanPage('HSCAN', name, from, parsePairs)),
+    find: async (name, from, text) =>
+      await withExpiries(name, await searchByScan('HSCAN', parsePairs)(name, from, text)),
     planner: hashPlanner,
   },
   set: {
@@ -53,7 +55,7 @@ export const collections: Readonly<Record<string, CollectionKind>> = {
     columns: ['Member'],
     hasPositions: false,
     read: (name, from) => scanPage('SSCAN', name, from, parseMembers),
-    find: (name, text) => searchElements('SSCAN', name, text, parseMembers),
+    find: searchByScan('SSCAN', parseMembers),
     planner: setPlanner,
   },
   list: {
@@ -61,20 +63,8 @@ export const collections: Readonly<Record<string, CollectionKind>> = {
     element: 'item',
     columns: ['Item'],
     hasPositions: true,
-    read: async (name, from) => {
-      const start = Number(from);
-      const items = toList(await run('LRANGE', toArg(name), start, start + pageLength - 1));
-      return toPage(
-        items.map((item, at) => ({ id: String(start + at), cells: [toText(item)] })),
-        start,
-      );
-    },
-    find: async (name, text) => {
-      const positions = toList(
-        await run('LPOS', toArg(name), toArg(text), 'COUNT', pageLength, 'MAXLEN', 100_000),
-      );
-      return positions.map((position) => ({ id: toText(position), cells: [text] }));
-    },
+    read: (name, from) => readItems(name, Number(from), pageLength),
+    find: searchItems,
     planner: listPlanner,
   },
   zset: {
@@ -87,7 +77,7 @@ export const collections: Readonly<Record<string, CollectionKind>> = {
       const found = await run('ZRANGE', toArg(name), start, start + pageLength - 1, 'REV', 'WITHSCORES');
       return toPage(parseScores(found), start);
     },
-    find: (name, text) => searchElements('ZSCAN', name, text, parseScores),
+    find: searchByScan('ZSCAN', parseScores),
     planner: sortedSetPlanner,
   },
 };
@@ -102,17 +92,20 @@ function parsePairs(reply: Reply): readonly Element[] {
 }
 
 /** Appends each hash field's expiry to its row, as the third cell. */
-async function withExpiries(name: string, fields: readonly Element[]): Promise<readonly Element[]> {
-  if (fields.length === 0) return fields;
+async function withExpiries(name: string, { elements: fields, next }: Page): Promise<Page> {
+  if (fields.length === 0) return { elements: fields, next };
   const times = toList(
     await run('HPEXPIRETIME', toArg(name), 'FIELDS', fields.length, ...fields.map(({ id }) => toArg(id))),
   );
-  return fields.map(({ id, cells }, at) => {
-    const expiresAtMs = Number(times[at]);
-    return expiresAtMs > 0
-      ? { id, cells: [...cells, `in ${formatDuration(expiresAtMs - Date.now())}`], expiresAtMs }
-      : { id, cells: [...cells, ''] };
+  const elements = fields.map(({ id, cells }, at) => {
+    const expiresAtMs = Number(times[at]) > 0 ? Number(times[at]) : undefined;
+    return { id, cells: [...cells, formatExpiry(expiresAtMs)], expiresAtMs };
   });
+  return { elements, next };
+}
+
+function formatExpiry(atMs: number | undefined): string {
+  return atMs === undefined ? '' : `in ${formatDuration(atMs - Date.now())}`;
 }
 
 function parseMembers(reply: Reply): readonly Element[] {
@@ -130,94 +123,118 @@ async function scanPage(
   name: string,
   from: string,
   parseElements: (reply: Reply) => readonly Element[],
+  options: readonly Arg[] = ['COUNT', pageLength],
 ): Promise<Page> {
-  const [cursor, found = null] = toList(await run(scan, toArg(name), from, 'COUNT', pageLength));
+  const [cursor, found = null] = toList(await run(scan, toArg(name), from, ...options));
   const next = toText(cursor);
   return { elements: parseElements(found), next: next === '0' ? undefined : next };
 }
 
-/** Scans the collection for `text`. Stops once it has a full page of matches, or after five seconds. */
-async function searchElements(
+/** Reads batches from the cursor `from`, until it has a page of matches or has scanned its share of the collection. */
+async function search(from: string, findInBatch: (cursor: string) => Promise<Page>): Promise<Page> {
+  const elements: Element[] = [];
+  let next: string | undefined = from;
+  for (
+    let batch = 0;
+    next !== undefined && batch < searchBatchesMax && elements.length < pageLength;
+    batch++
+  ) {
+    const page: Page = await findInBatch(next);
+    elements.push(...page.elements);
+    next = page.next;
+  }
+  return { elements, next };
+}
+
+function searchByScan(
   scan: Scan,
-  name: string,
-  text: string,
   parseElements: (reply: Reply) => readonly Element[],
-): Promise<readonly Element[]> {
-  const pattern = /[*?[]/.test(text) ? text : `*${escapeGlob(text)}*`;
-  const matches: Element[] = [];
-  const endMs = Date.now() + 5_000;
-  for (let cursor = '0'; Date.now() < endMs && matches.length < pageLength;) {
-    const [next, batch = null] = toList(
-      await run(scan, toArg(name), cursor, 'MATCH', pattern, 'COUNT', 5_000),
-    );
-    matches.push(...parseElements(batch));
-    cursor = toText(next);
-    if (cursor === '0') break;
-  }
-  return matches;
+): CollectionKind['find'] {
+  return (name, from, text) => {
+    const pattern = toSearchGlob(text.includes('*') ? text : `*${text}*`);
+    const options = ['MATCH', pattern, 'COUNT', searchBatchLength];
+    return search(from, (cursor) => scanPage(scan, name, cursor, parseElements, options));
+  };
 }
 
-/** Thrown if another client has changed an element since the console loaded the element for editing. */
-export class ConflictError extends Error {
-  /** The index of the conflicting edit. */
-  readonly edit: number;
-  /** The element's current value or score; undefined if the element was removed. */
-  readonly actual: string | undefined;
+async function readItems(name: string, start: number, length: number): Promise<Page> {
+  const first = Math.max(0, start - 1);
+  const items = toList(await run('LRANGE', toArg(name), first, start + length)).map(toText);
+  const elements = items.map((item, at) => ({
+    id: String(first + at),
+    cells: [item],
+    neighbours: [at - 1, at + 1].flatMap((other) => {
+      const neighbour = items[other];
+      return neighbour === undefined ? [] : [[first + other, neighbour] as const];
+    }),
+  }));
+  const next = first + items.length > start + length ? String(start + length) : undefined;
+  return { elements: elements.slice(start - first, start - first + length), next };
+}
 
-  constructor(edit: number, actual: string | undefined) {
-    super('Another client has changed this element.');
-    this.edit = edit;
-    this.actual = actual;
+/** Redis cannot search in list items, so the page reads and filters them. */
+function searchItems(name: string, from: string, text: string): Promise<Page> {
+  const source = text.replaceAll(/[$()+.?[\\\]^{|}]/g, String.raw`\$&`).replaceAll(/\*+/g, '.*');
+  const pattern = new RegExp(text.includes('*') ? `^${source}$` : source, 's');
+  return search(from, async (cursor) => {
+    const { elements, next } = await readItems(name, Number(cursor), searchBatchLength);
+    const matches = elements.filter(({ cells: [item = ''] }) => pattern.test(item));
+    return { elements: matches.slice(0, pageLength), next: matches[pageLength]?.id ?? next };
+  });
+}
+
+/** Returns why the edits cannot be saved, or an empty string. It refuses every argument that a command would refuse. */
+export function validateEdits(kind: CollectionKind, edits: readonly Edit[]): string {
+  for (const { before, after = [] } of edits) {
+    for (const [at, cell] of after.entries()) {
+      if (kind.columns[at] === 'Score' && !isScore(cell))
+        return 'A score must be a number that fits a double.';
+      if (kind.columns[at] === 'Expires' && cell !== before?.cells[at] && parseDurationMs(cell) === undefined)
+        return 'An expiry must be a duration such as “10 min” or “4 d”, or “never”.';
+    }
   }
+  const duplicate = findDuplicateName(kind.planner, edits);
+  return duplicate === undefined ? '' : `The ${kind.element} “${duplicate}” appears twice.`;
+}
+
+function isScore(text: string): boolean {
+  const [, digits] = /^[+-]?(\d*\.?\d+)(?:e[+-]?\d+)?$/i.exec(text) ?? [];
+  if (digits === undefined) return /^[+-]?inf$/i.test(text);
+  return Number.isFinite(Number(text)) && (Number(text) !== 0 || Number(digits) === 0);
 }
 
 /**
- * A Lua script that atomically runs a list of checks and then a list of commands. Both lists are flattened into the script's arguments,
- * because JSON cannot hold arbitrary bytes. Each list and each command is preceded by its length. If a check fails, the script returns the
- * check's number and the actual value.
+ * Applies all edits or none. Throws `ConflictError` on a concurrent change, and a plain `Error` if an edit is invalid or would overwrite
+ * another element.
  */
-const script = `
-local at = 0
-local function take() at = at + 1; return ARGV[at] end
-local function call()
-  local words = {}
-  for word = 1, tonumber(take()) do words[word] = take() end
-  return redis.call(words[1], KEYS[1], unpack(words, 2))
-end
-local checks = tonumber(take())
-for check = 1, checks do
-  local found = call()
-  local isThere, expected = take(), take()
-  local text = found and tostring(found) or ''
-  if (isThere == '1') ~= (found ~= false) or text ~= expected then return {check, found} end
-end
-for each = 1, tonumber(take()) do call() end
-return 'OK'`;
+export async function applyEdits(
+  name: string,
+  kind: CollectionKind,
+  edits: readonly Edit[],
+  options?: Parameters<typeof savePlan>[2],
+): Promise<void> {
+  const problem = validateEdits(kind, edits);
+  if (problem !== '') throw new Error(problem);
+  try {
+    await savePlan(name, kind.planner.plan(edits), options);
+  } catch (error) {
+    const unusedName = error instanceof ConflictError ? error.check?.unusedName : undefined;
+    if (unusedName === undefined) throw error;
+    throw new Error(`The ${kind.element} “${unusedName}” already exists. Edit or remove it instead.`, {
+      cause: error,
+    });
+  }
+}
 
-/**
- * Applies all edits atomically. Throws `ConflictError` on a concurrent change, and a plain `Error` if an edit would overwrite another element.
- */
-export async function applyEdits(name: string, kind: CollectionKind, edits: readonly Edit[]): Promise<void> {
-  const { checks, calls } = kind.planner.plan(edits);
-  const withLength = (call: Call): Call => [call.length, ...call];
-  const args = [
-    checks.length,
-    ...checks.flatMap(({ call, expected }) => [
-      ...withLength(call),
-      expected === undefined ? 0 : 1,
-      toArg(expected ?? ''),
-    ]),
-    calls.length,
-    ...calls.flatMap(withLength),
-  ];
-  const [reply = null] = await runAll([['EVAL', script, 1, toArg(name), ...args]]);
-  const [position, found = null] = toList(throwIfError(reply));
-  const failed = checks[Number(position) - 1];
-  if (failed === undefined) return;
-  if (failed.unusedName !== undefined)
-    throw new Error(`The ${kind.element} “${failed.unusedName}” already exists. Edit or remove it instead.`);
-  // `SISMEMBER` returns 0 for a removed member.
-  throw new ConflictError(failed.edit, found === null || found === 0 ? undefined : toText(found));
+/** Bases an edit on what another client has stored in one cell. The cell keeps that content unless the user has edited it. */
+export function rebaseEdit(before: Element, after: Edit['after'], column: number, actual: string): Edit {
+  const expiresAtMs = Number(actual) > 0 ? Number(actual) : undefined;
+  const isExpiry = column === expiryColumn;
+  const cell = isExpiry ? formatExpiry(expiresAtMs) : actual;
+  return {
+    before: { ...before, cells: before.cells.with(column, cell), ...(isExpiry && { expiresAtMs }) },
+    after: after?.[column] === before.cells[column] ? after?.with(column, cell) : after,
+  };
 }
 
 /** Formats a command as a user would type it. */

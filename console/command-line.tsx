@@ -3,11 +3,15 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { CommandsPage } from '../src/frontends/http/console/console-schemas.ts';
+import { quoteBytes } from './escapes.ts';
+import { toKeyBytes } from './key-names.ts';
+import { loadItem, storeItem } from './session.ts';
 import { parseArgs } from './parse-args.ts';
 import { fetchJson, isError, errorMessage, runAll, type Reply } from './api-client.ts';
 import { usePolling } from './use-polling.ts';
 
 interface OutputEntry {
+  readonly startMs: number;
   readonly command: string;
   readonly output: string;
   readonly durationMs: number | undefined;
@@ -18,7 +22,6 @@ const timeoutMs = 60_000;
 const historyMax = 100;
 const outputsMax = 50;
 const outputLengthMax = 200_000;
-const storageKey = 'mini-dynamo commands';
 
 export function CommandLine({ node }: { readonly node: string }): JSX.Element {
   const { value: page } = usePolling(() => fetchJson<CommandsPage>('commands'), []);
@@ -43,7 +46,7 @@ export function CommandLine({ node }: { readonly node: string }): JSX.Element {
     setHistoryOffset(0);
     const nextHistory = [command, ...history.filter((other) => other !== command)].slice(0, historyMax);
     setHistory(nextHistory);
-    saveHistory(nextHistory);
+    storeItem('commands', JSON.stringify(nextHistory));
     const startMs = performance.now();
     let output: string;
     try {
@@ -53,9 +56,7 @@ export function CommandLine({ node }: { readonly node: string }): JSX.Element {
       output = `(error) ${errorMessage(error)}`;
     }
     const durationMs = performance.now() - startMs;
-    setOutputs((previous) =>
-      [...previous, { command, output: output.slice(0, outputLengthMax), durationMs }].slice(-outputsMax),
-    );
+    setOutputs((previous) => [...previous, { startMs, command, output, durationMs }].slice(-outputsMax));
   };
   const commandPrefix = text.trimStart().split(/\s/, 1)[0]?.toLowerCase() ?? '';
   const completions =
@@ -83,13 +84,13 @@ export function CommandLine({ node }: { readonly node: string }): JSX.Element {
   return (
     <>
       <div class="answers" role="log" aria-label="Command output" tabIndex={0} ref={log}>
-        {outputs.map(({ command, output, durationMs }, at) => (
-          <div key={at}>
+        {outputs.map(({ startMs, command, output, durationMs }) => (
+          <div key={startMs}>
             <b>{command}</b>{' '}
             <span class="faint">
               {durationMs === undefined ? '' : `${Math.max(0.1, durationMs).toFixed(1)} ms`}
             </span>
-            <pre>{output}</pre>
+            <Output text={output} />
           </div>
         ))}
       </div>
@@ -114,6 +115,21 @@ export function CommandLine({ node }: { readonly node: string }): JSX.Element {
   );
 }
 
+/** A reply. A very long one would slow the page down, so its end is shown only on request. */
+function Output({ text }: { readonly text: string }): JSX.Element {
+  const [isWhole, setWhole] = useState(text.length <= outputLengthMax);
+  return (
+    <>
+      <pre>{isWhole ? text : text.slice(0, outputLengthMax)}</pre>
+      {!isWhole && (
+        <button type="button" onClick={() => setWhole(true)}>
+          Show the remaining {(text.length - outputLengthMax).toLocaleString('en')} characters
+        </button>
+      )}
+    </>
+  );
+}
+
 function isFlushCommand(line: string): boolean {
   try {
     const [name] = parseArgs(line);
@@ -128,9 +144,11 @@ function isFlushCommand(line: string): boolean {
 function formatReply(reply: Reply, indent = ''): string {
   if (reply === null) return '(nil)';
   if (typeof reply === 'number') return `(integer) ${reply}`;
-  if (typeof reply === 'string') return /[\r\n]/.test(reply) ? reply : JSON.stringify(reply);
+  // A reply of several lines, such as that of `INFO`, is for reading. Every other string can be copied into a command.
+  if (typeof reply === 'string')
+    return indent === '' && reply.includes('\n') ? reply : quoteBytes(new TextEncoder().encode(reply));
   if (isError(reply)) return `(error) ${reply.error}`;
-  if ('base64' in reply) return `base64:${reply.base64}`;
+  if ('base64' in reply) return quoteBytes(toKeyBytes(`base64:${reply.base64}`));
   if (reply.length === 0) return '(empty array)';
   const width = String(reply.length).length;
   return reply
@@ -141,22 +159,7 @@ function formatReply(reply: Reply, indent = ''): string {
     .join('\n');
 }
 
-/**
- * Loads the command history. Commands may contain secrets, so the history is kept in `sessionStorage`, which is cleared when the tab
- * closes.
- */
+/** Commands may contain secrets, so the history lasts only until the tab closes or the user changes. */
 function loadHistory(): readonly string[] {
-  try {
-    return JSON.parse(sessionStorage.getItem(storageKey) ?? '[]') as readonly string[];
-  } catch {
-    return [];
-  }
-}
-
-function saveHistory(history: readonly string[]): void {
-  try {
-    sessionStorage.setItem(storageKey, JSON.stringify(history));
-  } catch {
-    // Storage is unavailable, so the history is not saved.
-  }
+  return JSON.parse(loadItem('commands') ?? '[]') as readonly string[];
 }

@@ -9,13 +9,16 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { KeyDetails, useActivity } from './key-details.tsx';
 import { ActivityPane, useQueues, type Tab } from './activity.tsx';
 import { useCluster } from './cluster.ts';
+import { draftCount, mayDropDrafts } from './drafts.ts';
 import { escapeRenderedText } from './escaped-text.ts';
 import { Alarm, Header } from './health.tsx';
 import { toDisplayName } from './key-names.ts';
 import { KeyView } from './key-view.tsx';
 import { Keys, useKeyTree } from './keys.tsx';
+import { Login, takeLoginFromUrl } from './login.tsx';
 import { Overview } from './overview.tsx';
 import { useRingLayout } from './ring-view.tsx';
+import { session } from './session.ts';
 import { detectIncident } from './incident.ts';
 
 /** The panes of the console. On a phone, only one is shown at a time. */
@@ -32,12 +35,18 @@ const homePanes = [
 ] as const;
 type Pane = (typeof panes)[number][0];
 
+/** Each user gets a console of their own, so that nothing remains of the previous user's data. */
+function App(): JSX.Element {
+  const { authorization = '', login } = session.use();
+  return login === undefined ? <Console key={authorization} /> : <Login {...login} />;
+}
+
 function Console(): JSX.Element {
   const snapshot = useCluster();
   const [selected, setSelected] = useState(readKeyFromUrl);
   const [pane, setPane] = useState<Pane>('value');
   const [tab, setTab] = useState<Tab>('commands');
-  const [isUnsaved, setUnsaved] = useState(false);
+  const isUnsaved = draftCount.use() > 0;
   const [openQueue, setOpenQueue] = useState<string>();
   // A queue's details are those of its `meta` key, which exists for as long as the queue does.
   const detailsKey = selected === openQueue ? `${selected}:meta` : selected;
@@ -57,16 +66,15 @@ function Console(): JSX.Element {
     setTab('failed');
     if (isHome) setPane('activity');
   }, [hasFailures]);
-  useWindowEvents(setSelected);
 
-  const select = (name: string): void => {
-    if (isUnsaved && name !== selected && !confirm('Leave without saving?')) return;
+  const open = (name: string): void => {
     isPristine.current = false;
-    setUnsaved(false);
     setSelected(name);
     setPane('value');
     history.replaceState(null, '', name === '' ? location.pathname : `#key=${encodeURIComponent(name)}`);
   };
+  const select = (name: string): void => open(name === selected || mayDropDrafts() ? name : selected);
+  useWindowEvents(select);
   const openPane = (next: Pane): void => {
     isPristine.current = false;
     setPane(next);
@@ -94,13 +102,12 @@ function Console(): JSX.Element {
             <KeyView
               key={selected}
               name={selected}
-              canWrite={activity?.may_write ?? snapshot.user?.writes ?? true}
+              canWrite={activity.value?.may_write ?? snapshot.user?.writes ?? true}
               onFound={() => tree.reveal(selected)}
               onQueue={() => setOpenQueue(selected)}
-              onUnsaved={setUnsaved}
               onDeleted={() => {
                 tree.remove(selected);
-                select('');
+                open('');
               }}
             />
           )}
@@ -171,7 +178,7 @@ function useWindowEvents(onKey: (name: string) => void): void {
       removeEventListener('hashchange', onHashChange);
       removeEventListener('keydown', handleShortcut);
     };
-  }, []);
+  }, [onKey]);
 }
 
 /** Reads the selected key from the URL fragment. The key is kept in the URL so that a link or a reload opens the same key. */
@@ -210,4 +217,4 @@ function handleShortcut(event: KeyboardEvent): void {
 
 escapeRenderedText();
 const container = document.getElementById('console');
-if (container !== null) render(<Console />, container);
+if (container !== null && !takeLoginFromUrl()) render(<App />, container);

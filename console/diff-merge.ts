@@ -74,14 +74,17 @@ function pairChangedLines(pairs: readonly DiffRow[]): readonly DiffRow[] {
   return joined;
 }
 
-/** Merges values, which must be ordered oldest first. JSON objects are merged by field, arrays are combined, and the newest scalar wins. */
+/**
+ * Merges values, which must be ordered oldest first. JSON objects are merged by field, arrays are combined, and the newest scalar wins.
+ * Other texts keep the lines of all values.
+ */
 export function mergeTexts(texts: readonly string[]): string {
   const trees = texts.map(parseJsonTree).filter((tree) => tree !== undefined);
   if (trees.length === texts.length) return prettyJson(stringifyJsonTree(trees.reduce(mergeTrees))) ?? '';
   // Some values are not JSON, so all are merged line by line.
   return texts.reduce((earlier, later) =>
     diffLines(earlier, later)
-      .map((pair) => pair.right ?? pair.left)
+      .flatMap(({ left, right }) => [...new Set([left ?? [], right ?? []].flat())])
       .join('\n'),
   );
 }

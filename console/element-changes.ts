@@ -16,7 +16,9 @@ export interface Element {
   /**
    * When a hash field expires, in wall-clock milliseconds. The row's third cell shows the expiry, and is empty if the field never expires.
    */
-  readonly expiresAtMs?: number;
+  readonly expiresAtMs?: number | undefined;
+  /** The items around a list item, by index. They show whether the list has shifted, even if it has equal items. */
+  readonly neighbours?: readonly (readonly [index: number, item: string])[];
 }
 
 /** A change to one element. `before` is undefined for an insertion, and `after` is undefined for a removal. */
@@ -34,6 +36,8 @@ export interface Check {
   readonly call: Call;
   /** The expected reply; undefined for nil. */
   readonly expected: string | undefined;
+  /** The cell that the check compares; undefined if a difference means that the element is gone. */
+  readonly column?: number | undefined;
   /** The name that must be unused, if this check guards against overwriting another element. */
   readonly unusedName?: string;
 }
@@ -52,6 +56,8 @@ export interface Planner {
 /** The commands for a collection whose elements have unique names: a hash, set or sorted set. */
 interface NamedElements {
   readonly nameIndex: number;
+  /** The cell that `read` returns; absent if it only tells whether the element exists. */
+  readonly column?: number;
   /**
    * The command that reads one element. `reply` computes the command's expected reply from the element's cells, which are undefined if the
    * element should not exist.
@@ -62,8 +68,12 @@ interface NamedElements {
   readonly remove: string;
 }
 
+/** The cell of a hash field that shows its expiry. */
+export const expiryColumn = 2;
+
 export const hashPlanner: Planner = createNamedPlanner({
   nameIndex: 0,
+  column: 1,
   read: 'HGET',
   reply: (cells) => cells?.[1],
   write: writeField,
@@ -98,6 +108,7 @@ export const setPlanner: Planner = createNamedPlanner({
 
 export const sortedSetPlanner: Planner = createNamedPlanner({
   nameIndex: 1,
+  column: 0,
   read: 'ZSCORE',
   reply: (cells) => cells?.[0],
   write: (cells) => ['ZADD', ...cells.map(toArg)],
@@ -110,7 +121,13 @@ const removedItem = '\u0000removed by the console\u0000';
 export const listPlanner: Planner = {
   plan: (edits) => {
     const checks = edits.flatMap(({ before }, edit) =>
-      before === undefined ? [] : [{ edit, call: ['LINDEX', before.id], expected: before.cells[0] }],
+      before === undefined
+        ? []
+        : [[before.id, before.cells[0]] as const, ...(before.neighbours ?? [])].map(([index, expected]) => ({
+            edit,
+            call: ['LINDEX', index],
+            expected,
+          })),
     );
     const writes = edits.map(({ before, after }) => {
       const item = after === undefined ? removedItem : toArg(after[0] ?? '');
@@ -128,7 +145,7 @@ export function findDuplicateName({ nameOf }: Planner, edits: readonly Edit[]): 
   return names.find((name, at) => names.indexOf(name) < at);
 }
 
-function createNamedPlanner({ nameIndex, read, reply, write, remove }: NamedElements): Planner {
+function createNamedPlanner({ nameIndex, column, read, reply, write, remove }: NamedElements): Planner {
   const nameOf = (cells: readonly string[]): string => cells[nameIndex] ?? '';
   const plan = (edits: readonly Edit[]): Plan => {
     const oldNames = new Set(edits.flatMap(({ before }) => before?.id ?? []));
@@ -137,13 +154,19 @@ function createNamedPlanner({ nameIndex, read, reply, write, remove }: NamedElem
     const checks: Check[] = [];
     for (const [edit, { before, after }] of edits.entries()) {
       if (before !== undefined)
-        checks.push({ edit, call: [read, toArg(before.id)], expected: reply(before.cells) });
+        checks.push({ edit, column, call: [read, toArg(before.id)], expected: reply(before.cells) });
+      if (before?.cells[expiryColumn] !== undefined) {
+        const call = ['HPEXPIRETIME', 'FIELDS', 1, toArg(before.id)];
+        checks.push({ edit, column: expiryColumn, call, expected: String(before.expiresAtMs ?? -1) });
+      }
       const unusedName = after && nameOf(after);
       if (unusedName !== undefined && !oldNames.has(unusedName))
         checks.push({ edit, call: [read, toArg(unusedName)], expected: reply(undefined), unusedName });
     }
     const removed = [...oldNames].filter((name) => !newNames.has(name));
     const writes = edits.flatMap(({ before, after }) => (after === undefined ? [] : [write(after, before)]));
+    // A cluster at an old compatibility level refuses expiring fields, which must happen before any write.
+    writes.sort(([left], [right]) => Number(right === 'HSETEX') - Number(left === 'HSETEX'));
     return { checks, calls: [...writes, ...removed.map((name) => [remove, toArg(name)])] };
   };
   return { plan, nameOf };

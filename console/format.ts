@@ -19,6 +19,8 @@ export function formatDuration(ms: number): string {
 }
 
 const day = 86_400 * second;
+/** Every command accepts a TTL up to this. */
+const durationMsMax = 100 * 365 * day;
 /** The units accepted in a duration. A lone capital `M` is rejected because it could mean month or minute. */
 const inputUnits: readonly (readonly [names: RegExp, ms: number])[] = [
   [/^(?:ms|msecs?|millis|milliseconds?)$/i, 1],
@@ -33,7 +35,8 @@ const inputUnits: readonly (readonly [names: RegExp, ms: number])[] = [
 
 /**
  * Parses a duration such as `4 d 9 h`, `10 min` or `1 month` (30 days) into whole milliseconds. Returns `Infinity` for `never` or empty
- * text, and undefined for invalid text or a zero duration. `1.000 s` is invalid, because the dot could be a thousands separator.
+ * text, and undefined for invalid text, a zero duration, or one above 100 years.
+ * `1.000 s` is invalid, because the dot could be a thousands separator.
  */
 export function parseDurationMs(text: string): number | undefined {
   const input = text.trim().replace(/^in /i, '');
@@ -43,7 +46,7 @@ export function parseDurationMs(text: string): number | undefined {
   const ms = parts.reduce((sum, [, count, unit = '']) => {
     return sum + Number(count) * (inputUnits.find(([names]) => names.test(unit))?.[1] ?? NaN);
   }, 0);
-  return ms >= 1 && ms <= Number.MAX_SAFE_INTEGER ? Math.round(ms) : undefined;
+  return ms >= 1 && ms <= durationMsMax ? Math.round(ms) : undefined;
 }
 
 /** Formats a time as `14:03:02`, preceded by the date unless it is today. */
@@ -90,4 +93,9 @@ export function joinNames(names: readonly string[]): string {
 /** Escapes text so that it matches literally in a glob pattern. */
 export function escapeGlob(text: string): string {
   return text.replaceAll(/[*?[\]\\]/g, String.raw`\$&`);
+}
+
+/** Converts a search text to a glob pattern in which only `*` is a wildcard. */
+export function toSearchGlob(text: string): string {
+  return text.split('*').map(escapeGlob).join('*');
 }

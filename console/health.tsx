@@ -7,7 +7,8 @@ import { isMaster, type Member, type ClusterSnapshot } from './cluster-snapshot.
 import { countFailed } from './failure-counts.ts';
 import { Table } from './table.tsx';
 import { formatCount, pluralize, formatSize } from './format.ts';
-import { detectIncident, type AffectedClient } from './incident.ts';
+import { describeCoverage, detectIncident, type AffectedClient } from './incident.ts';
+import { UserMenu } from './login.tsx';
 
 interface HeaderProps {
   readonly snapshot: ClusterSnapshot;
@@ -31,11 +32,7 @@ export function Header({ snapshot, onHome }: HeaderProps): JSX.Element {
           <Nodes cluster={cluster} snapshot={snapshot} />
         </>
       )}
-      {typeof user?.name === 'string' && (
-        <span class="person faint">
-          {user.name}, {user.admin ? 'admin' : user.writes ? 'read-write' : 'read-only'}
-        </span>
-      )}
+      <UserMenu user={user} />
       {onHome !== undefined && cluster !== undefined && (
         <button type="button" class="plain" onClick={onHome}>
           Overview
@@ -85,7 +82,7 @@ function Health({ snapshot }: { readonly snapshot: ClusterSnapshot }): JSX.Eleme
     const failed = countFailed(requests);
     text =
       failed.count === 0
-        ? `${up}, and no request failed in the last 10 minutes.`
+        ? `${up}, and no request failed ${describeCoverage(requests)}`
         : `${up}. ${failed.isLowerBound ? 'At least ' : ''}${pluralize(failed.count, 'request')} failed in the last 10 minutes.`;
   } else if (atMs > 0) text = 'The cluster is available.';
   return (
@@ -212,19 +209,22 @@ export function Alarm({ snapshot }: { readonly snapshot: ClusterSnapshot }): JSX
       </div>
       <div class="todo">
         <h2>{action.title}</h2>
-        <p>
-          {action.text}
-          {otherNodes.map(({ id, url }) => (
-            <>
-              {' '}
-              <a key={id} href={`${url}/ui`}>
-                {id}
-              </a>
-            </>
-          ))}
-        </p>
+        <p>{action.text}</p>
         {action.command !== undefined && <Command text={action.command} />}
         <p>{action.followUp}</p>
+        {otherNodes.length > 0 && (
+          <p>
+            Consoles of other nodes:
+            {otherNodes.map(({ id, url }) => (
+              <>
+                {' '}
+                <a key={id} href={`${url}/ui`}>
+                  {id}
+                </a>
+              </>
+            ))}
+          </p>
+        )}
       </div>
     </section>
   );

@@ -101,6 +101,7 @@ export function describeEmptyFailureList({
   cluster,
   ready,
   traffic,
+  requests,
   isUnreachable,
 }: ClusterSnapshot): string {
   if (isUnreachable) return 'This page cannot list failed requests while its node is not responding.';
@@ -113,8 +114,21 @@ export function describeEmptyFailureList({
     ? ' Client errors, such as an unknown command or a wrong password, are not listed.'
     : '';
   return failureTitle === ''
-    ? `No request failed in the last 10 minutes.${note}`
+    ? `No request failed ${describeCoverage(requests)}${note}`
     : `${failureTitle}, but this page cannot list the requests that clients send to unreachable nodes.`;
+}
+
+/** Ends a sentence that denies any failed or slow request with the time and the nodes for which that is known. */
+export function describeCoverage(
+  { unreported = [], running_ms: runningMs = Infinity }: RequestsPage,
+  windowMs = 10 * minuteMs,
+): string {
+  const window = windowMs === minuteMs ? 'minute' : `${windowMs / minuteMs} minutes`;
+  const time =
+    runningMs < windowMs ? `since a node started ${formatDuration(runningMs)} ago` : `in the last ${window}`;
+  return unreported.length === 0
+    ? `${time}.`
+    : `on the nodes that respond ${time}. Requests to ${joinNames(unreported)} are unknown.`;
 }
 
 /** Chooses the most urgent cause. Findings come after the faults of nodes, but replace the symptoms of load, which they explain. */
@@ -250,7 +264,7 @@ function describeUnreachableNode({ cluster, atMs }: ClusterSnapshot): Incident {
     },
     action: {
       title: `Start ${localId} if it has stopped`,
-      text: otherNodes.length === 0 ? '' : 'Until then, use the console of another node:',
+      text: '',
       command: member?.start ?? undefined,
       followUp: '',
     },
@@ -275,13 +289,7 @@ function describeIsolation(cluster: ClusterStats): Incident['cause'] {
 }
 
 function adviseNetworkCheck(cluster: ClusterStats): Incident['action'] {
-  const { command, text } = adviseRestart(cluster);
-  return {
-    title: `Check the network of ${cluster.id}`,
-    text: 'See whether the other nodes are running:',
-    command,
-    followUp: `Start them only if they have stopped. ${text.replace(/:$/, '.')}`.trim(),
-  };
+  return { ...adviseRestart(cluster), followUp: `If they are running, check the network of ${cluster.id}.` };
 }
 
 function describeDownNodes({ members, quorum: { n, r, w }, read, write }: ClusterStats): Incident['cause'] {
@@ -372,10 +380,18 @@ function describeImpact({
   const { failed, failed_last_minute: count } = page;
   if (count === 0 && hasFailures(traffic, minuteMs))
     return { title: 'Requests have failed', text: unlistedText, clients: [] };
+  const down = cluster?.members.filter(({ state }) => state === 'down').map(({ id }) => id) ?? [];
+  const unreported = [...new Set([...down, ...(page.unreported ?? [])])];
+  if (count === 0 && unreported.length > 0)
+    return {
+      title: `Clients of ${joinNames(unreported)} may be failing`,
+      text: `Only clients that know several nodes fail over. No request failed ${describeCoverage({ ...page, unreported }, minuteMs)}`,
+      clients: [],
+    };
   if (count === 0)
     return {
-      title: 'No request failed in the last minute',
-      text: 'Clients are not affected.',
+      title: 'No known failures',
+      text: `No request failed ${describeCoverage(page, minuteMs)}`,
       clients: [],
     };
   const nowMs = Date.now();
@@ -385,7 +401,7 @@ function describeImpact({
   const isLowerBound = count > recent.length && countFailed(page).isLowerBound;
   const clients = [...byClient].sort(([, left], [, right]) => right.length - left.length);
   return {
-    title: `${page.more_failed === true ? 'At least ' : ''}${pluralize(count, 'request')} failed in the last minute`,
+    title: `${page.more_failed === true || unreported.length > 0 ? 'At least ' : ''}${pluralize(count, 'request')} failed in the last minute`,
     text:
       clients.length > clientsMax
         ? `See below for ${pluralize(clients.length - clientsMax, 'more client')}.`

@@ -37,26 +37,32 @@ interface KeyDiagnosis {
 const windowId = Math.random().toString(36).slice(2);
 const pollIntervalMs = 2_000;
 
+export interface Activity {
+  readonly value: ActivityPage | undefined;
+  /** Why the activity is unknown; empty if it is known, or is loading. */
+  readonly errorText: string;
+}
+
 /** Polls the key's activity while the key is open. Polling also registers this window as a viewer. */
-export function useActivity(name: string, isChanged: boolean): ActivityPage | undefined {
+export function useActivity(name: string, isChanged: boolean): Activity {
   const read = async (): Promise<{ readonly name: string; readonly activity?: ActivityPage }> => {
     if (name === '') return { name };
     const query = new URLSearchParams({ window: windowId, changed: isChanged ? 'yes' : 'no' });
     return { name, activity: await fetchJson<ActivityPage>(`keys/activity?${query}&${toKeyQuery(name)}`) };
   };
-  const { value } = usePolling(read, [name, isChanged], pollIntervalMs);
-  return value?.name === name ? value.activity : undefined;
+  const { value, errorText } = usePolling(read, [name, isChanged], pollIntervalMs);
+  return { value: value?.name === name && errorText === '' ? value.activity : undefined, errorText };
 }
 
 export function KeyDetails({
   name,
-  activity,
+  activity: { value: activity, errorText },
   ring,
-  snapshot: { cluster, isUnreachable },
+  snapshot: { cluster, requests, isUnreachable },
   failures,
 }: {
   readonly name: string;
-  readonly activity: ActivityPage | undefined;
+  readonly activity: Activity;
   readonly ring: RingLayout | undefined;
   readonly snapshot: ClusterSnapshot;
   /** Requests for this key that failed recently. */
@@ -69,7 +75,7 @@ export function KeyDetails({
   return (
     <section class="about" aria-label="About this key" tabIndex={0}>
       <h2>Last writer</h2>
-      <p>{describeLastWriter(activity, diagnosis)}</p>
+      <p>{errorText === '' ? describeLastWriter(activity, diagnosis) : `Unknown: ${errorText}`}</p>
       {failure !== undefined && failure.outcome !== 'Not read' && (
         <p>
           {formatTime(failure.at)} {failure.client} got the error <code>{failure.code}</code>.{' '}
@@ -85,7 +91,11 @@ export function KeyDetails({
       )}
       <h2>Recent writes</h2>
       {activity === undefined || activity.changes.length === 0 ? (
-        <p class="faint">No writes since you opened this key.</p>
+        <p class="faint">
+          {activity === undefined || (requests.unreported ?? []).length > 0
+            ? 'None are known.'
+            : 'No writes since you opened this key.'}
+        </p>
       ) : (
         <ul class="log">
           {activity.changes.map(({ at, client, request }, index) => (

@@ -5,8 +5,9 @@
  */
 
 import type { TreePage } from '../src/frontends/http/console/console-schemas.ts';
-import { unescapeName } from './escapes.ts';
-import { percentEncode, toDisplayName } from './key-names.ts';
+import { escapeBytes } from './escapes.ts';
+import { escapeGlob, toSearchGlob } from './format.ts';
+import { percentEncode, toDisplayName, toKeyBytes } from './key-names.ts';
 import { fetchJson, errorMessage } from './api-client.ts';
 
 /** A row of the tree. Clicking a `more` row resumes a paused scan. */
@@ -15,6 +16,7 @@ export type Row =
       readonly kind: 'branch';
       readonly name: string;
       readonly level: number;
+      readonly label: string;
       readonly isOpen: boolean;
       readonly keyCount: number;
       readonly isEstimate: boolean;
@@ -48,6 +50,8 @@ class Listing {
   /** The scan cursor: undefined before the first page, and null after the last page. */
   cursor: string | null | undefined;
   errorText = '';
+  /** Why the latest reload failed; empty if it succeeded. */
+  reloadErrorText = '';
   isReading = false;
   /** Whether a replacement for this listing is being loaded. */
   #isReloading = false;
@@ -107,6 +111,7 @@ class Listing {
     while (reloaded.pages < pagesMax && reloaded.cursor !== null && reloaded.errorText === '' && needsMore())
       await reloaded.read(() => undefined, 1);
     this.#isReloading = false;
+    this.reloadErrorText = reloaded.errorText;
     if (reloaded.errorText !== '' || this.isReading || this.pages !== pages) return undefined;
     if (reloaded.cursor !== null && this.revealed !== undefined) reloaded.reveal(this.revealed);
     return reloaded;
@@ -212,8 +217,7 @@ export class KeyTree {
     const reload = (listing: Listing, replace: (reloaded: Listing) => void): void => {
       if (listing.errorText !== '') return void listing.read(this.#onChange);
       void listing.reloadIfDue().then((reloaded) => {
-        if (reloaded === undefined) return;
-        replace(reloaded);
+        if (reloaded !== undefined) replace(reloaded);
         this.#onChange();
       });
     };
@@ -229,7 +233,7 @@ export class KeyTree {
     return [
       ...this.#foundKeys
         .sort(collator.compare)
-        .map((name): Row => ({ kind: 'key', name, level: 1, label: name })),
+        .map((name): Row => ({ kind: 'key', name, level: 1, label: toLabel(name, '') })),
       ...buildMoreRow('', 1, listing),
     ];
   }
@@ -239,7 +243,8 @@ export class KeyTree {
     const listing = this.#slowestQuery ?? this.#open.get('');
     if (listing === undefined) return '';
     const { errorText, progress, keys, cursor, scannedCounts } = listing;
-    if (errorText !== '') return errorText;
+    const failure = errorText || listing.reloadErrorText;
+    if (failure !== '') return `The current keys are unknown: ${failure}`;
     const isComplete = cursor === null;
     if (this.#searchResults.size > 0) {
       const foundText = `${this.#foundKeys.length.toLocaleString('en')} found`;
@@ -283,13 +288,14 @@ export class KeyTree {
     const listing = this.#open.get(prefix);
     if (listing === undefined) return [];
     const { keys, scannedCounts, reportedCounts, progress, cursor } = listing;
-    const names = [...keys, ...new Set([...scannedCounts.keys(), ...reportedCounts.keys()])].sort(
-      collator.compare,
-    );
-    const rows = names.flatMap((name): readonly Row[] => {
-      const count = reportedCounts.get(name) ?? scannedCounts.get(name);
-      if (count === undefined)
-        return [{ kind: 'key', name, level, label: name.slice(prefix.length) || name }];
+    // The key `dir/` is listed beside the branch `dir/`, and not again inside it.
+    const entries = [
+      ...[...keys].flatMap((name) => (name === prefix ? [] : { name, count: undefined })),
+      ...Array.from(new Map([...scannedCounts, ...reportedCounts]), ([name, count]) => ({ name, count })),
+    ].sort((left, right) => collator.compare(left.name, right.name));
+    const rows = entries.flatMap(({ name, count }): readonly Row[] => {
+      const label = toLabel(name, prefix);
+      if (count === undefined) return [{ kind: 'key', name, level, label }];
       const isEstimate = cursor !== null && progress > 0;
       const keyCount = isEstimate
         ? Number((reportedCounts.get(name) ?? count / progress).toPrecision(2))
@@ -299,6 +305,7 @@ export class KeyTree {
           kind: 'branch',
           name,
           level,
+          label,
           isOpen: this.#open.has(name),
           keyCount: Math.round(keyCount),
           isEstimate,
@@ -313,12 +320,26 @@ export class KeyTree {
 /** The query parameters that find `text` as a stored name, and as the application's name in each of `databases`. */
 function listFilters(text: string, databases: readonly string[]): readonly string[] {
   if (text.startsWith('base64:')) return [`prefix=${percentEncode(text)}`];
-  return [text, unescapeName(text)].flatMap((name) => {
-    // Text without wildcards is treated as a prefix.
-    const pattern = /[*?[]/.test(name) ? name : `${name.replaceAll('\\', '\\\\')}*`;
-    const prefixes = /^(?:\*|@db\d+\/)/.test(pattern) ? [''] : ['', ...databases];
-    return prefixes.map((prefix) => `match=${percentEncode(prefix + pattern)}`);
-  });
+  // Text without a wildcard is treated as a prefix.
+  const search = text.includes('*') ? text : `${text}*`;
+  const prefixes = /^(?:\*|@db\d+\/)/.test(search) ? [''] : ['', ...databases];
+  // An escape such as `\xff` finds the byte that it shows, and also its own four characters.
+  const unescaped = search
+    .split(/\\x([\da-f]{2})/i)
+    .map((part, at) => {
+      if (at % 2 === 0) return encodeURIComponent(toSearchGlob(part));
+      const character = String.fromCharCode(Number.parseInt(part, 16));
+      return `${escapeGlob(character) === character ? '' : '%5C'}%${part}`;
+    })
+    .join('');
+  return [encodeURIComponent(toSearchGlob(search)), unescaped].flatMap((pattern) =>
+    prefixes.map((prefix) => `match=${encodeURIComponent(prefix)}${pattern}`),
+  );
+}
+
+/** The part of a name below its branch. */
+function toLabel(name: string, prefix: string): string {
+  return escapeBytes(toKeyBytes(name).subarray(toKeyBytes(prefix).length));
 }
 
 /** Returns the branches that contain a key. For `cart/old/1`, these are `cart/` and `cart/old/`. */

@@ -1,22 +1,24 @@
 /** The middle pane: one key with its expiry, and the editor for its type. */
 
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import type { KeyInfoPage } from '../src/frontends/http/console/console-schemas.ts';
-import type { ValueMetadata } from './editor.ts';
-import { escapeName } from './escapes.ts';
+import { ActionButton } from './action-button.tsx';
+import { draftCount, mayDropDrafts } from './drafts.ts';
+import type { EditorProps, ValueMetadata } from './editor.ts';
+import { formatName } from './escapes.ts';
+import { ExpiryContext, ExpiryField, useExpiryDraft } from './expiry-field.tsx';
 import { toKeyFields } from './key-names.ts';
 import { types } from './keys.tsx';
-import { errorMessage, post, run, toArg } from './api-client.ts';
+import { isError, post, run, runAll, toArg } from './api-client.ts';
 import { filterQueues } from './queue-search.ts';
 import { QueueValue } from './queue-value.tsx';
+import { findJob } from './queues.ts';
 import { usePolling } from './use-polling.ts';
-import { UnsavedContext } from './save-bar.tsx';
 import { Siblings } from './siblings.tsx';
 import { StreamValue } from './stream-value.tsx';
 import { TableValue } from './table-value.tsx';
 import { TextValue } from './text-value.tsx';
-import { formatDuration, parseDurationMs, formatTime } from './format.ts';
 
 const refreshMs = 2_000;
 
@@ -27,164 +29,147 @@ interface KeyViewProps {
   readonly onFound: () => void;
   /** Called once the name is known to be a queue's. */
   readonly onQueue: () => void;
-  readonly onUnsaved: (isChanged: boolean) => void;
   readonly onDeleted: () => void;
 }
 
-export function KeyView({
-  name,
-  canWrite,
-  onFound,
-  onQueue,
-  onUnsaved,
-  onDeleted,
-}: KeyViewProps): JSX.Element {
-  const [newType, setNewType] = useState('text');
+interface KeyState extends ValueMetadata {
+  /** The editor that the stored value needs; undefined if there is no such key. */
+  readonly editor: string | undefined;
+}
+
+export function KeyView({ name, canWrite, onFound, onQueue, onDeleted }: KeyViewProps): JSX.Element {
   const [failure, setFailure] = useState('');
   const [reloads, setReloads] = useState(0);
-  const { value: metadata, errorText: readError } = usePolling(
-    () => fetchMetadata(name),
-    [reloads],
-    refreshMs,
-  );
-  const errorText = failure || readError;
-  const isQueue = metadata?.isQueue === true;
+  const { value: metadata, errorText: readError } = usePolling(() => fetchState(name), [reloads], refreshMs);
+  const { editor, notice, chooseNewType } = useEditor(metadata);
+  const reload = (): void => setReloads((count) => count + 1);
+  const atMs = metadata?.expires_at ?? undefined;
+  const expiry = useExpiryDraft(name, atMs, reload);
+  const errorText = failure || readError || notice;
   const exists = metadata !== undefined && metadata.type !== null;
+  const isNew = metadata !== undefined && metadata.editor === undefined && canWrite;
   useEffect(() => {
     if (exists) onFound();
-    if (isQueue) onQueue();
-  }, [exists, isQueue]);
+    if (editor === 'queue') onQueue();
+  }, [exists, editor === 'queue']);
 
-  const reload = (): void => setReloads((count) => count + 1);
-  const remove = (): void => {
-    if (!confirm(`Delete ${escapeName(name)}?`)) return;
-    run('DEL', toArg(name)).then(onDeleted, (error: unknown) => setFailure(errorMessage(error)));
-  };
   return (
     <article aria-label={name}>
       <header class="head">
-        <h2>{escapeName(name)}</h2>
-        {isQueue && <span class="chip">BullMQ queue</span>}
-        {exists && (
-          <Expiry
-            name={name}
-            expiresAt={metadata.expires_at ?? null}
-            canWrite={canWrite}
-            onChanged={reload}
-          />
+        <h2>{formatName(name)}</h2>
+        {editor === 'queue' && <span class="chip">BullMQ queue</span>}
+        {(exists || (isNew && editor !== 'stream')) && (
+          <ExpiryField draft={expiry} atMs={atMs} exists={exists} canWrite={canWrite} />
         )}
-        {metadata?.type === null && !isQueue && canWrite && (
-          <label>
-            New key type
-            <select
-              class="field"
-              value={newType}
-              onChange={({ currentTarget }) => setNewType(currentTarget.value)}
-            >
-              {types.map(([type, title]) => (
-                <option key={type} value={type}>
-                  {title}
-                </option>
-              ))}
-            </select>
-          </label>
-        )}
+        {isNew && <TypeChoice type={editor} onChange={chooseNewType} />}
         {exists && canWrite && (
-          <button id="delete" type="button" onClick={remove}>
+          <ActionButton id="delete" action={() => deleteKey(name, onDeleted)} onOutcome={setFailure}>
             Delete key
-          </button>
+          </ActionButton>
         )}
       </header>
       {errorText !== '' && <p class="facts trouble">{errorText}</p>}
-      <UnsavedContext.Provider value={onUnsaved}>
+      <ExpiryContext.Provider value={expiry}>
         {metadata !== undefined && (
           <Value
             name={name}
-            type={isQueue ? 'queue' : (metadata.type ?? newType)}
+            editor={editor}
             metadata={metadata}
             version={`${metadata.version} ${reloads}`}
             canWrite={canWrite}
             onSaved={reload}
           />
         )}
-      </UnsavedContext.Provider>
+      </ExpiryContext.Provider>
     </article>
   );
 }
 
-async function fetchMetadata(
-  name: string,
-): Promise<(ValueMetadata & { readonly isQueue: boolean }) | undefined> {
-  const { keys } = await post<KeyInfoPage>('keys/about', { keys: [toKeyFields(name)] });
-  const [key] = keys;
-  return key && { ...key, isQueue: key.type === null && (await filterQueues([name])).length > 0 };
-}
-
-function Value({
-  type,
-  metadata,
-  ...props
-}: Parameters<typeof TextValue>[0] & { readonly type: string }): JSX.Element | null {
-  if (type === 'queue') return <QueueValue name={props.name} canWrite={props.canWrite} />;
-  if ((metadata.values ?? 1) > 1) return <Siblings {...props} metadata={metadata} />;
-  if (type === 'stream') return <StreamValue {...props} metadata={metadata} />;
-  if (type === 'text' || type === 'json') {
-    const newType = type === 'json' ? 'application/json' : 'text/plain; charset=utf-8';
-    return <TextValue {...props} metadata={{ ...metadata, newType }} />;
+/** Chooses the editor. One that has a draft stays open, even if another client deletes the key or changes its type. */
+function useEditor(state: KeyState | undefined): {
+  readonly editor: string;
+  readonly notice: string;
+  readonly chooseNewType: (type: string) => void;
+} {
+  const [, redraw] = useState({});
+  const hasDraft = draftCount.use() > 0;
+  const shown = useRef({ editor: 'text', existed: false });
+  if (!hasDraft && state !== undefined) {
+    const newType = types.find(([type]) => type === shown.current.editor)?.[0] ?? 'text';
+    shown.current = { editor: state.editor ?? newType, existed: state.editor !== undefined };
   }
-  return <TableValue key={type} {...props} metadata={metadata} type={type} />;
+  const { editor, existed } = shown.current;
+  const isSameEditor = (other: string): boolean => other === editor || [other, editor].every(isString);
+  const chooseNewType = (type: string): void => {
+    if (isSameEditor(type) || mayDropDrafts()) shown.current.editor = type;
+    redraw({});
+  };
+  let change = '';
+  if (state?.editor === undefined) change = existed ? 'has been deleted, or has expired' : '';
+  else if (!isSameEditor(state.editor)) change = `now holds another type (${state.editor})`;
+  return {
+    editor,
+    notice: change && `This key ${change}. Your unsaved changes are still below.`,
+    chooseNewType,
+  };
 }
 
-/** An editable field that shows when the key expires, such as `in 4 d 9 h` or `never`. */
-function Expiry({
-  name,
-  expiresAt,
-  canWrite,
-  onChanged,
-}: {
-  readonly name: string;
-  readonly expiresAt: number | null;
-  readonly canWrite: boolean;
-  readonly onChanged: () => void;
+function isString(editor: string): boolean {
+  return editor === 'text' || editor === 'json';
+}
+
+function TypeChoice(props: {
+  readonly type: string;
+  readonly onChange: (type: string) => void;
 }): JSX.Element {
-  const [draft, setDraft] = useState<string>();
-  const [errorText, setErrorText] = useState('');
-  const displayText = expiresAt === null ? 'never' : `in ${formatDuration(expiresAt - Date.now())}`;
-  const ms = draft === undefined ? undefined : parseDurationMs(draft);
-  const save = (event: Event): void => {
-    event.preventDefault();
-    // The displayed duration is rounded, so saving it unedited would shift the expiry.
-    if (draft === undefined || draft === displayText) return;
-    if (ms === undefined)
-      return setErrorText('Enter a duration such as “10 min”, “4 d 9 h”, “1 month” or “never”.');
-    const args = ms === Infinity ? ['PERSIST', toArg(name)] : ['PEXPIRE', toArg(name), ms];
-    run(...args).then(
-      () => {
-        setDraft(undefined);
-        setErrorText('');
-        onChanged();
-      },
-      (error: unknown) => setErrorText(errorMessage(error)),
-    );
-  };
   return (
-    <form class="expiry" onSubmit={save}>
-      <label>
-        Expires
-        <input
-          class="field"
-          autocomplete="off"
-          readOnly={!canWrite}
-          value={draft ?? displayText}
-          onInput={({ currentTarget }) => setDraft(currentTarget.value)}
-        />
-      </label>
-      {draft !== undefined && draft !== displayText ? (
-        <button>Set</button>
-      ) : (
-        expiresAt !== null && <span class="faint wide">{formatTime(expiresAt)}</span>
-      )}
-      {errorText !== '' && <span class="trouble">{errorText}</span>}
-    </form>
+    <label>
+      New key type
+      <select
+        class="field"
+        value={props.type}
+        onChange={({ currentTarget }) => props.onChange(currentTarget.value)}
+      >
+        {types.map(([type, title]) => (
+          <option key={type} value={type}>
+            {title}
+          </option>
+        ))}
+      </select>
+    </label>
   );
+}
+
+async function fetchState(name: string): Promise<KeyState | undefined> {
+  const [key] = (await post<KeyInfoPage>('keys/about', { keys: [toKeyFields(name)] })).keys;
+  if (key?.type !== null) return key && { ...key, editor: (key.values ?? 1) > 1 ? 'siblings' : key.type };
+  if ((await filterQueues([name])).length > 0) return { ...key, editor: 'queue' };
+  // `keys/about` gives a forbidden key the same reply as a missing one.
+  const [reply] = await runAll([['EXISTS', toArg(name)]]);
+  const isForbidden = isError(reply) && reply.error.startsWith('NOPERM');
+  return { ...key, editor: isForbidden ? 'forbidden' : undefined };
+}
+
+/** Deletes a key if the user confirms. Resolves to the reason if the key must stay. */
+async function deleteKey(name: string, onDeleted: () => void): Promise<string | void> {
+  const [, queue = '', id = ''] = /^(.*):(.*)$/.exec(name) ?? [];
+  if ((await filterQueues([queue])).length > 0 && (await findJob(queue, id)) !== undefined)
+    return `This key is a job, which BullMQ would go on counting. Open ${queue}, and remove the job there.`;
+  if (!confirm(`Delete ${formatName(name)}${draftCount.value > 0 ? ', and your unsaved changes' : ''}?`))
+    return;
+  await run('DEL', toArg(name));
+  onDeleted();
+}
+
+function Value({ editor, ...props }: EditorProps & { readonly editor: string }): JSX.Element | null {
+  if (editor === 'forbidden')
+    return <p class="facts">You may not read this key, so it is unknown whether it exists.</p>;
+  if (editor === 'queue') return <QueueValue name={props.name} canWrite={props.canWrite} />;
+  if (editor === 'siblings') return <Siblings {...props} />;
+  if (editor === 'stream') return <StreamValue {...props} />;
+  if (isString(editor)) {
+    const newType = editor === 'json' ? 'application/json' : 'text/plain; charset=utf-8';
+    return <TextValue {...props} metadata={{ ...props.metadata, newType }} />;
+  }
+  return <TableValue key={editor} {...props} type={editor} />;
 }

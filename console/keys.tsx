@@ -4,7 +4,7 @@ import type { JSX } from 'preact';
 import { useEffect, useMemo, useReducer, useRef, useState } from 'preact/hooks';
 import { isIdle } from './user-activity.ts';
 import type { KeyInfoPage } from '../src/frontends/http/console/console-schemas.ts';
-import { escapeName } from './escapes.ts';
+import { formatName } from './escapes.ts';
 import { KeyLabel } from './key-label.tsx';
 import { KeyTree, type Row } from './key-tree.ts';
 import { toKeyFields, toDisplayName } from './key-names.ts';
@@ -116,7 +116,7 @@ export function Keys(props: KeysProps): JSX.Element {
 function toQueueRow(row: Row, queues: readonly QueueCounts[]): Row | undefined {
   const queue = row.kind === 'branch' && !row.isOpen && queues.find(({ name }) => `${name}:` === row.name);
   if (!queue) return undefined;
-  return { kind: 'key', name: queue.name, level: row.level, label: lastSegment(row.name).slice(0, -1) };
+  return { kind: 'key', name: queue.name, level: row.level, label: row.label.slice(0, -1) };
 }
 
 interface TreeProps extends KeysProps {
@@ -227,7 +227,6 @@ function TreeRow({
   readonly metadata: KeyMetadata | undefined;
   readonly onActivate: () => void;
 }): JSX.Element {
-  const label = row.kind === 'branch' ? lastSegment(row.name) : row.label;
   return (
     // Keyboard events are handled by the parent `Tree`.
     <div
@@ -240,8 +239,8 @@ function TreeRow({
       style={{ paddingLeft: `${0.75 + (row.level - 1) * 0.875}rem` }}
       onClick={onActivate}
     >
-      <span class="name" title={escapeName(row.name)}>
-        <KeyLabel name={label} />
+      <span class="name" title={formatName(row.name)}>
+        <KeyLabel name={row.label} />
       </span>
       {row.kind === 'branch' && row.keyCount > 0 && (
         <span class="left">
@@ -264,11 +263,6 @@ function KeyBadge({
   if (values > 1) return <span class="left trouble">{values} values</span>;
   if (expiresAt === null) return null;
   return <span class="left">{formatDuration(expiresAt - Date.now()).replace(/ \d+ \w+$/, '')} left</span>;
-}
-
-/** Returns the last segment of a branch name, such as `1/` for `cart/1/`. */
-function lastSegment(name: string): string {
-  return /[^/:]*[/:]$/.exec(name)?.[0] ?? name;
 }
 
 /**

@@ -6,9 +6,9 @@ import { Chart, type ChartDefinition } from './chart.tsx';
 import { isAway, isMaster, type ClusterSnapshot, type Member } from './cluster-snapshot.ts';
 import { formatCount, formatLatency, formatRate, formatSize, joinNames } from './format.ts';
 import { MemberLabel } from './health.tsx';
-import { escapeName } from './escapes.ts';
+import { escapeBytes, formatName } from './escapes.ts';
 import { KeyLabel } from './key-label.tsx';
-import { toDisplayName } from './key-names.ts';
+import { toDisplayName, toKeyBytes } from './key-names.ts';
 import type { RingLayout } from './ring-layout.ts';
 import { RingView } from './ring-view.tsx';
 import { Table, type Column } from './table.tsx';
@@ -111,8 +111,8 @@ function HotKeys({ title, unit, format, keys, remedy, onOpen }: HotKeysProps): J
           const name = toDisplayName(key);
           return (
             <li key={name} class={notable ? 'notable' : ''}>
-              <button type="button" class="plain mono" title={escapeName(name)} onClick={() => onOpen(name)}>
-                <KeyLabel name={name} />
+              <button type="button" class="plain mono" title={formatName(name)} onClick={() => onOpen(name)}>
+                <KeyLabel name={escapeBytes(toKeyBytes(name))} />
               </button>
               <span>{format(Math.round(value))}</span>
               <Meter share={value / (keys[0]?.value ?? 1)} />

@@ -1,5 +1,6 @@
 /**
- * Retries jobs, and pauses and resumes queues, by reimplementing BullMQ's `job.retry()`, `queue.pause()` and `queue.resume()`.
+ * Retries and removes jobs, and pauses and resumes queues, with the effects of BullMQ's `job.retry()`, `job.remove()`, `queue.pause()` and
+ * `queue.resume()`.
  *
  * The behaviour of these methods depends on the BullMQ version, which is stored in the queue's `meta` hash. The console offers no actions
  * for unsupported versions.
@@ -32,7 +33,7 @@ export function rulesForVersion(version: string): QueueRules | undefined {
 }
 
 /**
- * Lua code shared by the retry and pause scripts. Its arguments are the queue name, the expected BullMQ version, and the `QueueRules` as
+ * Lua code shared by all scripts. Its arguments are the queue name, the expected BullMQ version, and the `QueueRules` as
  * JSON.
  */
 const prelude = `
@@ -97,6 +98,67 @@ else
 end
 call('XADD', events, '*', 'event', ARGV[4])`;
 
+/**
+ * Removes a job and its children, in whichever queues they are. A parent that waited only for this job becomes ready. The job's hash may be
+ * missing.
+ */
+const removeScript = `${prelude}
+local function split(job) return string.match(job, '^(.*:)([^:]*)$') end
+local function isLocked(job)
+  if call('EXISTS', job .. ':lock') == 1 then return true end
+  for _, child in ipairs(call('SMEMBERS', job .. ':dependencies')) do
+    if isLocked(child) then return true end
+  end
+end
+local function release(parent, job)
+  if call('SREM', parent .. ':dependencies', job) == 0 or call('SCARD', parent .. ':dependencies') > 0 then return end
+  local prefix, id = split(parent)
+  if call('ZREM', prefix .. 'waiting-children', id) == 0 then return end
+  local isPaused, concurrency = unpack(call('HMGET', prefix .. 'meta', 'paused', 'concurrency'))
+  call('RPUSH', prefix .. (isPaused and rules.hasPausedList and 'paused' or 'wait'), id)
+  local isFull = concurrency and call('LLEN', prefix .. 'active') >= tonumber(concurrency)
+  if not isPaused and not isFull then call('ZADD', prefix .. 'marker', 0, '0') end
+  call('XADD', prefix .. 'events', '*', 'event', 'waiting', 'jobId', id, 'prev', 'waiting-children')
+end
+local function unlist(prefix, id)
+  for _, state in ipairs({'completed', 'waiting-children', 'delayed', 'failed', 'prioritized'}) do
+    if call('ZREM', prefix .. state, id) == 1 then return state end
+  end
+  for _, state in ipairs({'wait', 'paused', 'active'}) do
+    if call('LREM', prefix .. state, 1, id) == 1 then return state end
+  end
+  return 'unknown'
+end
+local function remove(prefix, id)
+  local job = prefix .. id
+  local parent, deduplication = unpack(call('HMGET', job, 'parentKey', 'deid'))
+  if parent then release(parent, job) end
+  for _, read in ipairs({{'HKEYS', ':processed'}, {'HKEYS', ':failed'}, {'ZRANGE', ':unsuccessful', 0, -1}, {'SMEMBERS', ':dependencies'}}) do
+    for _, child in ipairs(call(read[1], job .. read[2], unpack(read, 3))) do remove(split(child)) end
+  end
+  local state = unlist(prefix, id)
+  if deduplication and call('GET', prefix .. 'de:' .. deduplication) == id then
+    call('DEL', prefix .. 'de:' .. deduplication, prefix .. 'dn:' .. deduplication)
+  end
+  if call('DEL', job, job .. ':logs', job .. ':dependencies', job .. ':processed', job .. ':failed', job .. ':unsuccessful') == 0 then return end
+  call('HSETNX', prefix .. 'meta', 'opts.maxLenEvents', 10000)
+  local eventsMax = call('HGET', prefix .. 'meta', 'opts.maxLenEvents')
+  call('XADD', prefix .. 'events', 'MAXLEN', '~', eventsMax, '*', 'event', 'removed', 'jobId', id, 'prev', state)
+end
+local job = queue .. ARGV[4]
+local scheduler = call('HGET', job, 'rjk')
+local due = scheduler and call('ZSCORE', queue .. 'repeat', scheduler)
+if due and ARGV[4] == 'repeat:' .. scheduler .. ':' .. due then
+  return redis.error_reply('ERR This is the next job of a job scheduler. Remove the scheduler with BullMQ instead.')
+end
+if isLocked(job) then return redis.error_reply('ERR A worker is running this job or one of its children.') end
+remove(queue, ARGV[4])`;
+
+/** Removes a job atomically. Throws if BullMQ would refuse. */
+export async function removeJob(queue: string, id: string): Promise<void> {
+  await runScript(removeScript, queue, [id]);
+}
+
 /** Moves failed jobs back to the waiting state, in the given order. Each move is atomic. Returns the number of jobs moved. */
 export async function retryJobs(queue: string, ids: readonly string[]): Promise<number> {
   return (await runScript(retryScript, queue, ids)).filter((reply) => reply === 1).length;
@@ -125,5 +187,5 @@ async function runScript(
 export function unsupportedMessage(version: string): string {
   const subject =
     version === '' ? 'This queue does not record a library version' : `This queue uses ${version}`;
-  return `${subject}. Retry and Pause are available only for BullMQ 5 and 6.`;
+  return `${subject}. Retry, Remove and Pause are available only for BullMQ 5 and 6.`;
 }

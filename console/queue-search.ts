@@ -1,17 +1,19 @@
 /** Finds BullMQ queues under any prefix. The node has no list of queues, but each has a hash named `<prefix>:<queue>:meta`. */
 
 import type { TreePage } from '../src/frontends/http/console/console-schemas.ts';
-import { fetchJson, runAll, toList, toText } from './api-client.ts';
+import { fetchJson, isError, runAll, throwIfError, toList, toText } from './api-client.ts';
 import { percentEncode } from './key-names.ts';
 
 /** Returns those of the names, such as `bull:mails`, that are queues. An application's own `user:7:meta` lacks BullMQ's fields. */
 export async function filterQueues(names: readonly string[]): Promise<readonly string[]> {
-  const candidates = names.filter((name) => name.includes(':'));
+  const candidates = names.filter((name) => name.includes(':') && !name.startsWith('base64:'));
   const replies = await runAll(
     candidates.map((name) => ['HMGET', `${name}:meta`, 'opts.maxLenEvents', 'version']),
   );
   return candidates.filter((_, at) => {
-    const [eventsMax = '', version = ''] = toList(replies[at]).map(toText);
+    const reply = replies[at] ?? null;
+    if (isError(reply) && /^(?:WRONGTYPE|NOPERM|SIBLINGS)/.test(reply.error)) return false;
+    const [eventsMax = '', version = ''] = toList(throwIfError(reply)).map(toText);
     return eventsMax !== '' || version.startsWith('bullmq');
   });
 }

@@ -1,60 +1,88 @@
-/** Shows the jobs of a BullMQ queue. Failed jobs come first, since they need attention. */
+/** Shows the jobs of a BullMQ queue, by state and in pages. Failed jobs come first, since they need attention. */
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { ActionButton } from './action-button.tsx';
 import { prettyJson } from './json-text.ts';
-import { errorMessage } from './api-client.ts';
 import { usePolling } from './use-polling.ts';
 import { Outcome } from './save-bar.tsx';
-import { rulesForVersion, unsupportedMessage } from './queue-actions.ts';
+import {
+  pauseQueue,
+  removeJob,
+  retryJobs,
+  rulesForVersion,
+  unsupportedMessage,
+  type QueueRules,
+} from './queue-actions.ts';
 import {
   fetchQueueCounts,
   fetchJobs,
-  pauseQueue,
-  retryJobs,
+  findJob,
+  jobsPerPage,
+  jobStates,
   type Job,
-  type Jobs,
+  type JobState,
   type QueueCounts,
 } from './queues.ts';
 import { formatCount, formatDuration, pluralize, formatTime } from './format.ts';
 
 const refreshMs = 2_000;
 
+const stateTitles: Readonly<Record<JobState, string>> = {
+  failed: 'Failed',
+  active: 'Active',
+  wait: 'Waiting',
+  paused: 'Paused',
+  prioritized: 'Prioritized',
+  delayed: 'Delayed',
+  'waiting-children': 'Waiting for children',
+  completed: 'Done',
+};
+
 interface Queue {
+  readonly name: string;
   readonly counts: QueueCounts | undefined;
-  readonly jobs: Jobs;
+  readonly jobs: readonly Job[];
+  /** The id for which `jobs` is the result; empty if they are the pages of all states. */
+  readonly foundId: string;
+  /** Undefined if the console offers no actions. */
+  readonly rules: QueueRules | undefined;
   readonly outcome: string;
-  /** Moves failed jobs back to the waiting state. */
-  readonly retry: (ids: readonly string[]) => void;
-  readonly pause: (state: 'paused' | 'resumed') => void;
+  readonly offsets: Partial<Record<JobState, number>>;
+  readonly turnPage: (state: JobState, offset: number) => void;
+  /** Returns the props of a button that runs `action`, and then reads the queue again. */
+  readonly act: (action: () => Promise<string>) => Parameters<typeof ActionButton>[0];
 }
 
-function useQueue(name: string): Queue {
+function useQueue(name: string, searchId: string, canWrite: boolean): Queue {
   const [outcome, setOutcome] = useState('');
   const [changes, setChanges] = useState(0);
-  const read = (): Promise<[readonly QueueCounts[], Jobs]> =>
-    Promise.all([fetchQueueCounts([name]), fetchJobs(name)]);
-  const { value, errorText } = usePolling(read, [name, changes], refreshMs);
-  const [[counts], jobs] = value ?? [[], { failed: [], active: [], waiting: [] }];
-  /** Shows the result of an action, and reloads the queue. */
-  const report = (action: Promise<string>): void => {
-    action
-      .catch(errorMessage)
-      .then((text) => {
-        setOutcome(text);
-        setChanges((last) => last + 1);
-      })
-      .catch(() => undefined);
+  const [offsets, setOffsets] = useState<Queue['offsets']>({});
+  const read = async (): Promise<Pick<Queue, 'counts' | 'jobs' | 'foundId'>> => {
+    const [[counts], jobs] = await Promise.all([
+      fetchQueueCounts([name]),
+      searchId === '' ? fetchJobs(name, offsets) : findJob(name, searchId),
+    ]);
+    return { counts, jobs: [jobs ?? []].flat(), foundId: searchId };
   };
-  const retry = (ids: readonly string[]): void =>
-    report(retryJobs(name, ids).then((count) => `${pluralize(count, 'job')} moved back to waiting.`));
-  const pause = (state: 'paused' | 'resumed'): void =>
-    report(
-      pauseQueue(name, state).then(() =>
-        state === 'paused' ? 'Queue paused: workers start no new jobs.' : 'Queue resumed.',
-      ),
-    );
-  return { counts, jobs, outcome: errorText || outcome, retry, pause };
+  const { value, errorText, setValue } = usePolling(read, [changes, offsets, searchId], refreshMs);
+  const act: Queue['act'] = (action) => ({
+    action: async () => {
+      const text = await action();
+      // If this read fails, so does the next poll, which reports it.
+      await read().then(setValue, () => undefined);
+      setChanges((last) => last + 1);
+      return text;
+    },
+    onOutcome: setOutcome,
+  });
+  return {
+    ...{ name, counts: undefined, jobs: [], foundId: '', offsets, act },
+    ...value,
+    rules: canWrite ? rulesForVersion(value?.counts?.version ?? '') : undefined,
+    outcome: errorText === '' ? outcome : `The current jobs are unknown: ${errorText}`,
+    turnPage: (state, offset) => setOffsets({ ...offsets, [state]: offset }),
+  };
 }
 
 export function QueueValue({
@@ -64,106 +92,120 @@ export function QueueValue({
   readonly name: string;
   readonly canWrite: boolean;
 }): JSX.Element {
-  const { counts, jobs, outcome, retry, pause } = useQueue(name);
-  const [selected, setSelected] = useState('');
-  const nowMs = Date.now();
-  const { failed, active, waiting } = jobs;
+  const [searchId, setSearchId] = useState('');
+  const queue = useQueue(name, searchId.trim(), canWrite);
+  const { counts, jobs, foundId, rules, act } = queue;
   const isPaused = counts?.isPaused === true;
-  const rules = canWrite ? rulesForVersion(counts?.version ?? '') : undefined;
-  const retryable = failed.filter(
-    ({ hasParent }) => rules !== undefined && (rules.retriesInFlows || !hasParent),
-  );
-  const rows = { selected, onSelect: setSelected };
+  const failed = jobs.filter(({ state }) => state === 'failed');
+  const retryable = failed.filter((job) => canRetry(job, rules));
+  const togglePause = async (): Promise<string> => {
+    await pauseQueue(name, isPaused ? 'resumed' : 'paused');
+    return isPaused ? 'Queue resumed.' : 'Queue paused: workers start no new jobs.';
+  };
   return (
     <>
       <div class="facts">
         <p>
           {isPaused && <strong>Paused. </strong>}
-          {counts?.oldestMs !== undefined &&
-            `The oldest job has waited for ${formatDuration(nowMs - counts.oldestMs)}.`}{' '}
+          {counts?.oldestMs !== undefined && `The oldest job has waited for ${describeWait(counts)}.`}{' '}
           {!canWrite && 'You have read-only access to this queue.'}
           {canWrite && counts !== undefined && rules === undefined && unsupportedMessage(counts.version)}
           {rules !== undefined &&
             retryable.length < failed.length &&
             'Retrying child jobs in a flow requires BullMQ 5.79.2 or later.'}
         </p>
+        <input
+          class="field"
+          type="search"
+          aria-label="Find job by id"
+          placeholder="Find job by id"
+          value={searchId}
+          onInput={({ currentTarget }) => setSearchId(currentTarget.value)}
+        />
         {retryable.length > 1 && (
-          <button type="button" onClick={() => retry(retryable.map(({ id }) => id).reverse())}>
+          <ActionButton {...act(() => retry(name, retryable.toReversed()))}>
             Retry {retryable.length === counts?.failed ? 'all' : 'these'} {retryable.length} failed jobs
-          </button>
+          </ActionButton>
         )}
         {rules !== undefined && (
-          <button type="button" onClick={() => pause(isPaused ? 'resumed' : 'paused')}>
-            {isPaused ? 'Resume queue' : 'Pause queue'}
-          </button>
+          <ActionButton {...act(togglePause)}>{isPaused ? 'Resume queue' : 'Pause queue'}</ActionButton>
         )}
       </div>
       <div class="body" tabIndex={0} role="region" aria-label="Jobs">
         <table class="jobs">
-          <Group title="Failed" count={counts?.failed} columns={['failed at', 'attempt', 'error']} isAlert>
-            {failed.map((job) => (
-              <JobRow
-                key={job.id}
-                {...rows}
-                job={job}
-                cells={[formatTime(job.finishedMs), `${job.attempts} of ${job.attemptsMax}`, job.failure]}
-                onRetry={retryable.includes(job) ? () => retry([job.id]) : undefined}
-              />
-            ))}
-          </Group>
-          <Group title="Active" count={counts?.active} columns={['running for', 'attempt', 'worker']}>
-            {active.map((job) => (
-              <JobRow
-                key={job.id}
-                {...rows}
-                job={job}
-                cells={[
-                  formatDuration(nowMs - job.startedMs),
-                  `${job.attempts + 1} of ${job.attemptsMax}`,
-                  job.worker,
-                ]}
-              />
-            ))}
-          </Group>
-          <Group title="Waiting" count={counts?.waiting} columns={['waiting for', '', 'data']}>
-            {waiting.map((job) => (
-              <JobRow
-                key={job.id}
-                {...rows}
-                job={job}
-                cells={[formatDuration(nowMs - job.addedMs), '', job.data]}
-              />
-            ))}
-          </Group>
-          <Group title="Delayed" count={counts?.delayed} columns={['', '', '']} />
-          <Group title="Done" count={counts?.done} columns={['', '', 'removed jobs are not counted']} />
+          {jobStates.map((state) => (
+            <Group key={state} queue={queue} state={state} />
+          ))}
         </table>
+        {foundId !== '' && jobs.length === 0 && <p class="facts">No job has the id {foundId}.</p>}
       </div>
-      <Outcome text={outcome} />
+      <Outcome text={queue.outcome} />
     </>
   );
 }
 
+/** How long the oldest waiting job has waited. */
+export function describeWait({ waiting, prioritized, oldestMs }: QueueCounts): string {
+  if (oldestMs === undefined) return waiting === 0 ? 'no waiting jobs' : 'unknown';
+  return `${prioritized > 1 ? 'at least ' : ''}${formatDuration(Date.now() - oldestMs)}`;
+}
+
+function canRetry({ state, hasParent }: Job, rules: QueueRules | undefined): boolean {
+  return state === 'failed' && rules !== undefined && (rules.retriesInFlows || !hasParent);
+}
+
+async function retry(queue: string, jobs: readonly Job[]): Promise<string> {
+  const ids = jobs.map(({ id }) => id);
+  return `${pluralize(await retryJobs(queue, ids), 'job')} moved back to waiting.`;
+}
+
+async function remove(queue: string, { id, hasParent }: Job): Promise<string> {
+  const warning = hasParent ? ' Its parent no longer waits for it.' : '';
+  if (!confirm(`Remove job ${id}, and its children if it has any?${warning}`)) return '';
+  await removeJob(queue, id);
+  return `Job ${id} removed.`;
+}
+
+type Cells = readonly [time: string, attempt: string, text: string];
+
+function listTitles(state: JobState): Cells {
+  if (state === 'failed') return ['failed at', 'attempt', 'error'];
+  if (state === 'active') return ['running for', 'attempt', 'worker'];
+  return [state === 'completed' ? 'done at' : 'added at', '', 'data'];
+}
+
+function listCells({ state, attempts, attemptsMax, ...job }: Job): Cells {
+  if (job.addedMs === 0 && job.name === '') return ['', '', 'The key of this job is missing.'];
+  if (state === 'failed') return [formatTime(job.finishedMs), `${attempts} of ${attemptsMax}`, job.failure];
+  if (state === 'active')
+    return [formatDuration(Date.now() - job.startedMs), `${attempts + 1} of ${attemptsMax}`, job.worker];
+  return [formatTime(state === 'completed' ? job.finishedMs : job.addedMs), '', job.data];
+}
+
 /** The jobs in one state. The group's title row also holds the column headers. */
-function Group({
-  title,
-  count,
-  columns: [time, attempt, text],
-  isAlert = false,
-  children,
-}: {
-  readonly title: string;
-  readonly count: number | undefined;
-  readonly columns: readonly [string, string, string];
-  readonly isAlert?: boolean;
-  readonly children?: JSX.Element[];
-}): JSX.Element {
+function Group({ queue, state }: { readonly queue: Queue; readonly state: JobState }): JSX.Element | null {
+  const jobs = queue.jobs.filter((job) => job.state === state);
+  const [count, offset] = [queue.counts?.[state], queue.offsets[state] ?? 0];
+  const isSearch = queue.foundId !== '';
+  if (count === undefined || (jobs.length === 0 && (isSearch || (state === 'paused' && count === 0))))
+    return null;
+  const [time, attempt, text] = jobs.length === 0 ? [] : listTitles(state);
+  const pageButton = (title: string, to: number, isDisabled: boolean): JSX.Element => (
+    <button
+      type="button"
+      disabled={isDisabled}
+      aria-label={`${title} page of ${stateTitles[state]}`}
+      onClick={() => queue.turnPage(state, to)}
+    >
+      {title}
+    </button>
+  );
   return (
     <tbody>
       <tr class="group">
         <th colSpan={2} scope="rowgroup">
-          <strong class={isAlert && (count ?? 0) > 0 ? 'trouble' : ''}>
-            {title} {count === undefined ? '' : formatCount(count)}
+          <strong class={state === 'failed' && count > 0 ? 'trouble' : ''}>
+            {stateTitles[state]} {formatCount(count)}
           </strong>
         </th>
         <td class="n">{time}</td>
@@ -171,36 +213,37 @@ function Group({
         <td class="grow">{text}</td>
         <td />
       </tr>
-      {children}
+      {jobs.map((job) => (
+        <JobRow key={job.id} queue={queue} job={job} />
+      ))}
+      {!isSearch && (offset > 0 || count > jobsPerPage) && (
+        <tr>
+          <td colSpan={6}>
+            {pageButton('Previous', offset - jobsPerPage, offset === 0)}{' '}
+            {pageButton('Next', offset + jobsPerPage, offset + jobsPerPage >= count)} page{' '}
+            {offset / jobsPerPage + 1} of {Math.ceil(count / jobsPerPage)}
+          </td>
+        </tr>
+      )}
     </tbody>
   );
 }
 
 /** One row for a job. A click expands its details. */
 function JobRow({
+  queue: { name, rules, act },
   job,
-  cells: [time, attempt, text],
-  selected,
-  onSelect,
-  onRetry,
 }: {
+  readonly queue: Queue;
   readonly job: Job;
-  readonly cells: readonly [time: string, attempt: string, text: string];
-  readonly selected: string;
-  readonly onSelect: (id: string) => void;
-  readonly onRetry?: (() => void) | undefined;
 }): JSX.Element {
-  const isSelected = job.id === selected;
+  const [isOpen, setOpen] = useState(false);
+  const [time, attempt, text] = listCells(job);
   return (
     <>
-      <tr class={isSelected ? 'chosen' : ''}>
+      <tr class={isOpen ? 'chosen' : ''}>
         <th scope="row">
-          <button
-            type="button"
-            class="plain"
-            aria-expanded={isSelected}
-            onClick={() => onSelect(isSelected ? '' : job.id)}
-          >
+          <button type="button" class="plain" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
             {job.id}
           </button>
         </th>
@@ -208,15 +251,20 @@ function JobRow({
         <td class="n">{time}</td>
         <td class="wide">{attempt}</td>
         <td class="grow">{text}</td>
-        <td>
-          {onRetry !== undefined && (
-            <button type="button" class="plain" aria-label={`Retry job ${job.id}`} onClick={onRetry}>
+        <td class="n">
+          {canRetry(job, rules) && (
+            <ActionButton class="plain" aria-label={`Retry job ${job.id}`} {...act(() => retry(name, [job]))}>
               Retry
-            </button>
+            </ActionButton>
+          )}
+          {rules !== undefined && (
+            <ActionButton class="plain" aria-label={`Remove job ${job.id}`} {...act(() => remove(name, job))}>
+              Remove
+            </ActionButton>
           )}
         </td>
       </tr>
-      {isSelected && (
+      {isOpen && (
         <tr class="job">
           <td colSpan={6}>
             {job.failure !== '' && <p class="trouble">{job.failure}</p>}

@@ -1,28 +1,39 @@
 /** Reads BullMQ queues directly from their keys (https://docs.bullmq.io). */
 
-import { throwIfError, toList, runAll, toText, type Arg } from './api-client.ts';
+import { toArg, toList, readAll, toText, type Arg, type Reply } from './api-client.ts';
 
-export { pauseQueue, retryJobs } from './queue-actions.ts';
+/** The states of a job, each with the type of the key that lists its jobs. */
+const stateTypes = {
+  failed: 'zset',
+  active: 'list',
+  wait: 'list',
+  paused: 'list',
+  prioritized: 'zset',
+  delayed: 'zset',
+  'waiting-children': 'zset',
+  completed: 'zset',
+} as const;
+export type JobState = keyof typeof stateTypes;
+export const jobStates = Object.keys(stateTypes) as readonly JobState[];
 
-export interface QueueCounts {
+export interface QueueCounts extends Readonly<Record<JobState, number>> {
   /** The key prefix of the queue, such as `bull:mails`. */
   readonly name: string;
-  readonly failed: number;
-  readonly active: number;
+  /** The jobs that wait only for a worker: `wait`, `paused` and `prioritized`. */
   readonly waiting: number;
-  readonly delayed: number;
-  readonly done: number;
   readonly isPaused: boolean;
   /** The queue's library and version, such as `bullmq:5.81.6`; empty if the queue does not record them. */
   readonly version: string;
-  /** When the oldest waiting job was added; undefined if no job is waiting. */
+  /** When the oldest of the next jobs was added; undefined if there is none. A prioritized job further back may be older. */
   readonly oldestMs: number | undefined;
 }
 
 export interface Job {
   readonly id: string;
+  readonly state: JobState;
   readonly name: string;
   readonly data: string;
+  /** The times are 0 if they are unknown. */
   readonly addedMs: number;
   readonly startedMs: number;
   readonly finishedMs: number;
@@ -36,86 +47,121 @@ export interface Job {
   readonly hasParent: boolean;
 }
 
-export interface Jobs {
-  readonly failed: readonly Job[];
-  readonly active: readonly Job[];
-  readonly waiting: readonly Job[];
-}
-
-const jobsPerStateMax = 20;
+export const jobsPerPage = 20;
+const waitingStates = ['wait', 'paused', 'prioritized'] as const;
 const jobFields = [
   ...['name', 'data', 'timestamp', 'processedOn', 'finishedOn', 'atm', 'attemptsMade', 'opts'],
   ...['failedReason', 'stacktrace', 'pb', 'parentKey'],
 ];
 
+/** Counts the jobs of those queues that exist. Throws if any count is unknown. */
 export async function fetchQueueCounts(names: readonly string[]): Promise<readonly QueueCounts[]> {
-  const calls = names.flatMap((name): (readonly Arg[])[] => [
-    ['ZCARD', `${name}:failed`],
-    ['LLEN', `${name}:active`],
-    ['LLEN', `${name}:wait`],
-    ['LLEN', `${name}:paused`],
-    ['ZCARD', `${name}:prioritized`],
-    ['ZCARD', `${name}:delayed`],
-    ['ZCARD', `${name}:completed`],
-    ['HGET', `${name}:meta`, 'paused'],
-    ['LINDEX', `${name}:wait`, -1],
-    ['LINDEX', `${name}:paused`, -1],
-    ['HGET', `${name}:meta`, 'version'],
+  const rows = await readForEach(names, (name) => [
     ['EXISTS', `${name}:meta`],
+    ['HMGET', `${name}:meta`, 'paused', 'version'],
+    ...jobStates.map((state) => [stateTypes[state] === 'list' ? 'LLEN' : 'ZCARD', `${name}:${state}`]),
+    ...waitingStates.map((state) => listIds(name, state, 0, 1)),
   ]);
-  const replies = await runAll(calls);
-  const repliesPerQueue = calls.length / names.length;
-  const rows = names.map((name, at) => ({
-    name,
-    replies: replies.slice(at * repliesPerQueue, (at + 1) * repliesPerQueue),
-  }));
-  const queues = rows.filter(({ replies }) => replies.at(-1) === 1);
-  const oldest = await runAll(
-    queues.map(({ name, replies }) => ['HGET', `${name}:${toText(replies[9] ?? replies[8])}`, 'timestamp']),
+  const queues = rows.filter(({ replies: [exists] }) => exists === 1);
+  const withTimes = await readForEach(queues, ({ item: name, replies }) =>
+    replies
+      .slice(-waitingStates.length)
+      .flatMap(toList)
+      .map((id) => ['HGET', `${name}:${toText(id)}`, 'timestamp']),
   );
-  return queues.map(({ name, replies }, at) => {
-    const [failed, active, wait, paused, prioritized, delayed, done, pause] = replies.map(
-      (reply) => Number(reply) || 0,
-    );
-    return {
-      name,
-      failed: failed ?? 0,
-      active: active ?? 0,
-      waiting: (wait ?? 0) + (paused ?? 0) + (prioritized ?? 0),
-      delayed: delayed ?? 0,
-      done: done ?? 0,
-      isPaused: pause === 1,
-      version: toText(replies[10]),
-      oldestMs: Number(oldest[at]) || undefined,
-    };
-  });
+  return withTimes.map(
+    ({
+      item: {
+        item: name,
+        replies: [, meta, ...lengths],
+      },
+      replies: times,
+    }) => {
+      const [pause, version] = toList(meta);
+      const counts = Object.fromEntries(jobStates.map((state, at) => [state, Number(lengths[at])])) as Record<
+        JobState,
+        number
+      >;
+      return {
+        name,
+        ...counts,
+        waiting: counts.wait + counts.paused + counts.prioritized,
+        isPaused: pause === '1',
+        version: toText(version),
+        oldestMs: times
+          .map(Number)
+          .filter(Boolean)
+          .sort((left, right) => left - right)[0],
+      };
+    },
+  );
 }
 
-export async function fetchJobs(queue: string): Promise<Jobs> {
-  const lists = await runAll([
-    ['ZRANGE', `${queue}:failed`, 0, jobsPerStateMax - 1, 'REV'],
-    ['LRANGE', `${queue}:active`, 0, jobsPerStateMax - 1],
-    // Workers take jobs from the end of the list.
-    ['LRANGE', `${queue}:wait`, -jobsPerStateMax, -1],
-    ['LRANGE', `${queue}:paused`, -jobsPerStateMax, -1],
-  ]);
-  const [failed = [], active = [], waiting = [], paused = []] = lists.map((list) =>
-    toList(throwIfError(list)).map(toText),
+/** Reads one page of each state. Finished jobs come newest first, and the others in the order in which they are due. */
+export async function fetchJobs(
+  queue: string,
+  offsets: Partial<Record<JobState, number>> = {},
+): Promise<readonly Job[]> {
+  const lists = await readAll(
+    jobStates.map((state) => listIds(queue, state, offsets[state] ?? 0, jobsPerPage)),
   );
-  const ids = [...failed, ...active, ...[...waiting, ...paused].reverse().slice(0, jobsPerStateMax)];
-  const jobReplies = await runAll(ids.map((id) => ['HMGET', `${queue}:${id}`, ...jobFields]));
-  const jobs = ids.map((id, at) => parseJob(id, toList(jobReplies[at]).map(toText)));
-  return {
-    failed: jobs.slice(0, failed.length),
-    active: jobs.slice(failed.length, failed.length + active.length),
-    waiting: jobs.slice(failed.length + active.length),
-  };
+  return await readJobs(
+    queue,
+    jobStates.flatMap((state, at) => {
+      const ids = toList(lists[at]).map(toText);
+      return (stateTypes[state] === 'list' ? ids.toReversed() : ids).map((id) => ({ id, state }));
+    }),
+  );
 }
 
-function parseJob(id: string, values: readonly string[]): Job {
+/** Finds a job in any state; undefined if no state lists it. */
+export async function findJob(queue: string, id: string): Promise<Job | undefined> {
+  const places = await readAll(
+    jobStates.map((state) => [
+      stateTypes[state] === 'list' ? 'LPOS' : 'ZSCORE',
+      `${queue}:${state}`,
+      toArg(id),
+    ]),
+  );
+  const state = jobStates.find((_, at) => places[at] !== null);
+  return state && (await readJobs(queue, [{ id, state }]))[0];
+}
+
+function listIds(queue: string, state: JobState, offset: number, count: number): readonly Arg[] {
+  const key = `${queue}:${state}`;
+  // Workers take jobs from the end of a list.
+  if (stateTypes[state] === 'list') return ['LRANGE', key, -offset - count, -offset - 1];
+  return [
+    'ZRANGE',
+    key,
+    offset,
+    offset + count - 1,
+    ...(state === 'failed' || state === 'completed' ? ['REV'] : []),
+  ];
+}
+
+/** Runs the reads of all items together, and returns each item with its replies. */
+async function readForEach<Item>(
+  items: readonly Item[],
+  listReads: (item: Item) => readonly (readonly Arg[])[],
+): Promise<readonly { readonly item: Item; readonly replies: readonly Reply[] }[]> {
+  const reads = items.map(listReads);
+  const replies = [...(await readAll(reads.flat()))];
+  return items.map((item, at) => ({ item, replies: replies.splice(0, reads[at]?.length) }));
+}
+
+async function readJobs(
+  queue: string,
+  places: readonly Pick<Job, 'id' | 'state'>[],
+): Promise<readonly Job[]> {
+  const replies = await readAll(places.map(({ id }) => ['HMGET', `${queue}:${id}`, ...jobFields]));
+  return places.map((place, at) => parseJob(place, toList(replies[at]).map(toText)));
+}
+
+function parseJob(place: Pick<Job, 'id' | 'state'>, values: readonly string[]): Job {
   const field = (name: string): string => values[jobFields.indexOf(name)] ?? '';
   return {
-    id,
+    ...place,
     name: field('name'),
     data: field('data'),
     addedMs: Number(field('timestamp')),

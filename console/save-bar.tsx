@@ -1,8 +1,11 @@
 /** The bar below a value: the unsaved changes, their equivalent Redis commands, and the Save button. */
 
-import { createContext, type ComponentChildren, type JSX } from 'preact';
+import type { ComponentChildren, JSX } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
-import { UnreachableError, errorMessage } from './api-client.ts';
+import { ActionButton } from './action-button.tsx';
+import { useDraft } from './drafts.ts';
+import { ExpiryContext } from './expiry-field.tsx';
+import type { ExpiryEdit } from './save.ts';
 
 export interface Change {
   readonly label: string;
@@ -12,15 +15,13 @@ export interface Change {
   readonly command: string;
 }
 
-/** A callback through which the save bar reports whether there are unsaved changes. */
-export const UnsavedContext = createContext<(isChanged: boolean) => void>(() => undefined);
-
+export const savedText = 'Saved.';
 const visibleChangesMax = 2;
 
 export function SaveBar({
-  changes,
+  changes: valueChanges,
   isReady,
-  isUserEdit = changes.length > 0,
+  isUserEdit = valueChanges.length > 0,
   errorText = '',
   outcome,
   saveLabel = 'Save',
@@ -40,33 +41,33 @@ export function SaveBar({
   readonly outcome: string;
   readonly saveLabel?: string;
   readonly discardLabel?: string;
-  readonly onSave: () => Promise<void>;
+  /** Saves the value together with the edit of its expiry. Resolves to false if it shows a conflict instead. */
+  readonly onSave: (expiry: ExpiryEdit | undefined) => Promise<boolean>;
   readonly onDiscard: () => void;
   /** Content shown above the changes. */
   readonly children?: ComponentChildren;
 }): JSX.Element {
-  const [isSaving, setSaving] = useState(false);
-  const [failure, setFailure] = useState('');
-  const reportUnsaved = useContext(UnsavedContext);
+  const expiry = useContext(ExpiryContext);
+  const [result, setResult] = useState('');
+  useDraft(isUserEdit);
+  const expiryChanges =
+    expiry?.text === undefined
+      ? []
+      : [{ label: 'Expires', from: expiry.storedText, to: expiry.text || 'never', command: '' }];
+  const changes = [...valueChanges, ...expiryChanges];
   const isChanged = changes.length > 0;
+  const hasDraft = isUserEdit || expiryChanges.length > 0;
   useEffect(() => {
-    reportUnsaved(isUserEdit);
-    if (!isUserEdit) return undefined;
-    setFailure('');
-    const warn = (event: Event): void => event.preventDefault();
-    addEventListener('beforeunload', warn);
-    return () => removeEventListener('beforeunload', warn);
-  }, [isUserEdit]);
-  const save = async (): Promise<void> => {
-    setSaving(true);
-    try {
-      await onSave();
-      setFailure('');
-    } catch (error) {
-      const isIndeterminate = error instanceof UnreachableError;
-      setFailure(errorMessage(error) + (isIndeterminate ? ' The write may still have been applied.' : ''));
-    }
-    setSaving(false);
+    if (hasDraft) setResult('');
+  }, [hasDraft]);
+  const save = async (): Promise<string> => {
+    await expiry?.save(valueChanges.length > 0 ? onSave : undefined);
+    return valueChanges.length > 0 ? '' : savedText;
+  };
+  const discard = (): void => {
+    expiry?.setText(undefined);
+    setResult('');
+    onDiscard();
   };
   return (
     <footer class="save">
@@ -82,24 +83,24 @@ export function SaveBar({
           <p class="faint">and {changes.length - visibleChangesMax} more</p>
         )}
         {errorText !== '' && <p class="trouble">{errorText}</p>}
-        <p id="outcome" role="status" class={failure === '' ? 'faint' : 'trouble'}>
-          {failure || outcome || (isChanged || children ? '' : 'No unsaved changes.')}
+        <p id="outcome" role="status" class={result === '' || result === savedText ? 'faint' : 'trouble'}>
+          {result || outcome || (isChanged || children ? '' : 'No unsaved changes.')}
         </p>
       </div>
-      {isUserEdit && (
-        <button type="button" disabled={isSaving} onClick={onDiscard}>
+      {hasDraft && (
+        <button type="button" onClick={discard}>
           {discardLabel}
         </button>
       )}
-      <button
+      <ActionButton
         id="write"
-        type="button"
         class="main"
-        disabled={!isReady || !isChanged || isSaving || errorText !== ''}
-        onClick={() => void save()}
+        disabled={!isReady || !isChanged || errorText !== '' || Boolean(expiry?.errorText)}
+        action={save}
+        onOutcome={setResult}
       >
         {saveLabel} <kbd>Ctrl S</kbd>
-      </button>
+      </ActionButton>
     </footer>
   );
 }

@@ -2,21 +2,23 @@
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { ActionButton } from './action-button.tsx';
 import type { EditorProps } from './editor.ts';
 import { useEscapedField } from './escaped-text.ts';
 import { isJson, detectLineStyle, toOneLineJson, prettyJson } from './json-text.ts';
 import { toKeyPath } from './key-names.ts';
 import { diffLines, mergeTexts } from './diff-merge.ts';
-import { errorMessage, send } from './api-client.ts';
+import { send } from './api-client.ts';
 import { usePolling } from './use-polling.ts';
-import { SaveBar } from './save-bar.tsx';
+import { saveString, type ExpiryEdit } from './save.ts';
+import { Outcome, SaveBar, savedText } from './save-bar.tsx';
 import { formatTime } from './format.ts';
 
 interface Side {
   readonly title: string;
   readonly text: string;
   readonly subtitle?: string;
-  readonly onKeep?: () => void;
+  readonly button?: JSX.Element | false;
 }
 
 interface Sibling {
@@ -35,45 +37,54 @@ interface SiblingSet {
   readonly context: string;
 }
 
-export function Siblings({ name, metadata, version, canWrite, onSaved }: EditorProps): JSX.Element {
+export function Siblings({ name, version, canWrite, onSaved }: EditorProps): JSX.Element {
   /** The edited text, with the siblings that it is based on. Saving replaces only those siblings. */
   const [edited, setEdited] = useState<{
     readonly text: string;
     readonly siblingSet: SiblingSet | undefined;
   }>();
   const [outcome, setOutcome] = useState('');
-  const { value, errorText } = usePolling(() => fetchSiblings(name), [version]);
+  const { value, errorText, setValue } = usePolling(() => fetchSiblings(name), [version]);
   const [draft, siblingSet] = [edited?.text, edited?.siblingSet ?? value];
   const texts = siblingSet?.siblings.map(siblingToText) ?? [];
-  const isAllText = texts.every((text) => text !== undefined);
+  // A textarea would turn a lone carriage return into a line feed.
+  const isAllText = texts.every((text): text is string => text?.includes('\r') === false);
   const proposed = isAllText && texts.length > 0 ? mergeTexts(texts) : '';
   const escaped = useEscapedField(draft ?? proposed);
   const latest = siblingSet?.siblings.at(-1);
-  const save = async (
-    body: Uint8Array<ArrayBuffer>,
-    { content_type: type, stored_type: storedType, expires_at: expiresAt }: Sibling,
-  ): Promise<void> => {
-    const headers = {
-      ...(storedType !== 'none' && { 'Content-Type': type }),
-      'X-Causal-Context': siblingSet?.context ?? '',
-    };
-    const query = expiresAt === undefined ? '' : `?expires_at=${expiresAt}`;
-    await send(toKeyPath(name) + query, { method: 'PUT', headers, body });
+  const save = async (body: Uint8Array<ArrayBuffer>, like: Sibling, expiry?: ExpiryEdit): Promise<true> => {
+    const { etag, expires_at: expiresAtMs } = like;
+    const type = like.stored_type === 'none' ? undefined : like.content_type;
+    await saveString(name, {
+      body,
+      type,
+      seen: { etag, context: siblingSet?.context ?? '' },
+      expiresAtMs,
+      expiry,
+    });
     setEdited(undefined);
-    setOutcome('Saved.');
-    onSaved();
+    // Saving with the same context again would create another sibling.
+    setValue(undefined);
+    setOutcome(savedText);
+    return true;
   };
-  const saveOnly = (sibling: Sibling) => (): void => {
-    save(siblingToBytes(sibling), sibling).catch((error: unknown) => setOutcome(errorMessage(error)));
+  const keepOnly = async (sibling: Sibling): Promise<string> => {
+    if (draft !== undefined && !confirm('Drop your merged value?')) return '';
+    await save(siblingToBytes(sibling), sibling);
+    onSaved();
+    return savedText;
   };
   return (
     <>
       <p class="facts">
         <strong class="trouble">
           <i class="mark down" />
-          {metadata.values} values.
+          {siblingSet === undefined ? 'Several' : texts.length} values.
         </strong>{' '}
         Clients wrote these siblings concurrently. Highlighted lines differ between them.
+        {siblingSet?.context !== value?.context && (
+          <strong>The key has changed since you began to edit. Reset to see its current values.</strong>
+        )}
         {!canWrite && <strong>You have read-only access to this key.</strong>}
       </p>
       <div class="body">
@@ -82,15 +93,16 @@ export function Siblings({ name, metadata, version, canWrite, onSaved }: EditorP
             title: `Written via ${parseWriterNode(sibling.etag)}`,
             subtitle: formatTime(sibling.written_at),
             text: texts[at] ?? 'Binary data.',
-            ...(canWrite && { onKeep: saveOnly(sibling) }),
+            button: canWrite && (
+              <ActionButton action={() => keepOnly(sibling)} onOutcome={setOutcome}>
+                Keep only this
+              </ActionButton>
+            ),
           }))}
         />
-        {canWrite && isAllText && (
+        {canWrite && isAllText && latest !== undefined && (
           <>
-            <h3>
-              <label for="value">Merged value</label>{' '}
-              <span class="faint">Arrays are combined. For other fields the latest value wins.</span>
-            </h3>
+            <MergeHeading isJsonMerge={texts.every(isJson)} />
             <textarea
               id="value"
               rows={8}
@@ -101,6 +113,7 @@ export function Siblings({ name, metadata, version, canWrite, onSaved }: EditorP
           </>
         )}
       </div>
+      {(!canWrite || latest === undefined) && <Outcome text={errorText || outcome} />}
       {canWrite && latest !== undefined && (
         <SaveBar
           changes={
@@ -114,13 +127,26 @@ export function Siblings({ name, metadata, version, canWrite, onSaved }: EditorP
           outcome={errorText || outcome}
           saveLabel="Save as the only value"
           discardLabel="Reset to proposal"
-          onSave={() => save(...buildMergedSibling(draft ?? proposed, latest, siblingSet?.siblings ?? []))}
+          onSave={(expiry) =>
+            save(...buildMergedSibling(draft ?? proposed, latest, siblingSet?.siblings ?? []), expiry)
+          }
           onDiscard={() => setEdited(undefined)}
         >
           <p class="faint">If another client writes before you save, its value is kept as a sibling.</p>
         </SaveBar>
       )}
     </>
+  );
+}
+
+function MergeHeading({ isJsonMerge }: { readonly isJsonMerge: boolean }): JSX.Element {
+  const rule = isJsonMerge
+    ? 'Arrays are combined. For other fields the latest value wins.'
+    : 'It has the lines of all values, and the line endings of the latest.';
+  return (
+    <h3>
+      <label for="value">Merged value</label> <span class="faint">{rule}</span>
+    </h3>
   );
 }
 
@@ -142,13 +168,18 @@ function buildMergedSibling(
   siblings: readonly Sibling[],
 ): [body: Uint8Array<ArrayBuffer>, like: Sibling] {
   const style = isJson(text) ? detectLineStyle(latest.value ?? '') : undefined;
-  const body = new TextEncoder().encode(style === undefined ? text : toOneLineJson(text, style));
+  const lineEnd = siblings.findLast(({ value }) => value?.includes('\n'))?.value?.includes('\r\n')
+    ? '\r\n'
+    : '\n';
+  const body = new TextEncoder().encode(
+    style === undefined ? text.replaceAll('\n', lineEnd) : toOneLineJson(text, style),
+  );
   const expiresAt = Math.max(...siblings.map((sibling) => sibling.expires_at ?? Infinity));
   return [body, { ...latest, expires_at: expiresAt === Infinity ? undefined : expiresAt }];
 }
 
 function siblingToText({ value }: Sibling): string | undefined {
-  return value === undefined ? undefined : (prettyJson(value) ?? value);
+  return value === undefined ? undefined : (prettyJson(value) ?? value.replaceAll('\r\n', '\n'));
 }
 
 function siblingToBytes({ value, value_base64: encoded = '' }: Sibling): Uint8Array<ArrayBuffer> {
@@ -184,11 +215,7 @@ export function SideBySide({ sides }: { readonly sides: readonly Side[] }): JSX.
             <p>
               <strong>{side.title}</strong> <span class="faint">{side.subtitle}</span>
             </p>
-            {side.onKeep !== undefined && (
-              <button type="button" onClick={side.onKeep}>
-                Keep only this
-              </button>
-            )}
+            {side.button}
           </header>
           <ul class="lines">
             {buildLines(side, at).map(({ text, isDifferent }, line) => (

@@ -2,8 +2,10 @@
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { ActionButton } from './action-button.tsx';
+import { useDraft } from './drafts.ts';
 import type { EditorProps } from './editor.ts';
-import { errorMessage, run, toArg, type Arg } from './api-client.ts';
+import { run, toArg } from './api-client.ts';
 import { usePolling } from './use-polling.ts';
 import { Outcome } from './save-bar.tsx';
 import {
@@ -22,8 +24,11 @@ const idleThresholdMs = 60_000;
 const refreshMs = 3_000;
 const emptyStream: Stream = { groups: [], entries: [], pendingEntries: [], group: '' };
 
-/** Runs a command that changes the stream. */
-type Mutate = (...args: readonly Arg[]) => void;
+/** A table has a column for this many field names. One more column holds all other fields. */
+const fieldColumnsMax = 8;
+
+/** Returns the props of a button that changes the stream with a command. */
+type Mutate = (words: readonly string[], onDone?: () => void) => Parameters<typeof ActionButton>[0];
 
 export function StreamValue(props: EditorProps): JSX.Element {
   const { name, metadata, version, canWrite, onSaved } = props;
@@ -37,24 +42,20 @@ export function StreamValue(props: EditorProps): JSX.Element {
   const { groups, entries, pendingEntries } = stream;
   const group = groups.find((each) => each.name === stream.group);
 
-  const mutate: Mutate = (...args) => {
-    run(...args).then(
-      () => {
-        setOutcome('Done.');
-        onSaved();
-      },
-      (error: unknown) => setOutcome(errorMessage(error)),
-    );
-  };
-  const add = (fields: readonly (readonly [string, string])[]): void => {
-    mutate('XADD', toArg(name), '*', ...fields.flat().map(toArg));
-    setAdding(false);
-  };
+  const mutate: Mutate = (words, onDone) => ({
+    action: async () => {
+      await run(...words.map(toArg));
+      onDone?.();
+      onSaved();
+      return 'Done.';
+    },
+    onOutcome: setOutcome,
+  });
   return (
     <>
-      <Summary {...props} groups={groups} onAdd={() => setAdding(!isAdding)} />
+      <Summary {...props} groups={groups} onAdd={() => setAdding(true)} />
       <div class="body" tabIndex={0} role="region" aria-label="Groups and entries">
-        {isAdding && canWrite && <NewEntry onAdd={add} />}
+        {isAdding && canWrite && <NewEntry name={name} mutate={mutate} onClose={() => setAdding(false)} />}
         {groups.length > 0 && <Groups groups={groups} selected={stream.group} onSelect={setSelected} />}
         {group !== undefined && pendingEntries.length > 0 && (
           <PendingEntries
@@ -183,10 +184,13 @@ function PendingEntries({
 }): JSX.Element {
   /** The most recently active consumer. The console offers to reassign pending entries to it. */
   const activeConsumer = group.consumers.toSorted((left, right) => left.idleMs - right.idleMs)[0]?.name ?? '';
-  const [key, groupName] = [toArg(name), toArg(group.name)];
   return (
     <>
-      <h3>Unacknowledged entries in {group.name}</h3>
+      <h3>
+        Unacknowledged entries in {group.name}
+        {group.pending > pendingEntries.length &&
+          `: the oldest ${pendingEntries.length} of ${formatCount(group.pending)}`}
+      </h3>
       <Table
         rows={pendingEntries}
         keyOf={({ id }) => id}
@@ -211,17 +215,16 @@ function PendingEntries({
               mutate !== undefined && (
                 <>
                   {activeConsumer !== consumer && (
-                    <button
-                      type="button"
+                    <ActionButton
                       class="plain"
-                      onClick={() => mutate('XCLAIM', key, groupName, toArg(activeConsumer), 0, id)}
+                      {...mutate(['XCLAIM', name, group.name, activeConsumer, '0', id])}
                     >
                       Reassign to {activeConsumer}
-                    </button>
+                    </ActionButton>
                   )}
-                  <button type="button" class="plain" onClick={() => mutate('XACK', key, groupName, id)}>
+                  <ActionButton class="plain" {...mutate(['XACK', name, group.name, id])}>
                     Acknowledge
-                  </button>
+                  </ActionButton>
                 </>
               ),
           },
@@ -239,7 +242,15 @@ function formatEntryId(id: string): string {
 
 /** A table of stream entries. It has one column per field, since most entries in a stream have the same fields. */
 function Entries({ entries }: { readonly entries: readonly Entry[] }): JSX.Element {
-  const names = [...new Set(entries.flatMap(({ fields }) => fields.map(([name]) => name)))].slice(0, 8);
+  const names = [...new Set(entries.flatMap(({ fields }) => fields.map(([name]) => name)))].slice(
+    0,
+    fieldColumnsMax,
+  );
+  const formatOthers = ({ fields }: Entry): string =>
+    fields
+      .filter(([name], at) => !names.includes(name) || fields.findIndex(([other]) => other === name) < at)
+      .map((field) => field.join('='))
+      .join('\n');
   return (
     <Table
       rows={entries}
@@ -251,29 +262,30 @@ function Entries({ entries }: { readonly entries: readonly Entry[] }): JSX.Eleme
           className: 'text',
           cell: ({ fields }: Entry) => fields.find(([field]) => field === name)?.[1] ?? '',
         })),
+        ...(entries.some(formatOthers)
+          ? [{ title: 'Other fields', className: 'text', cell: formatOthers }]
+          : []),
       ]}
     />
   );
 }
 
 function NewEntry({
-  onAdd,
+  name,
+  mutate,
+  onClose,
 }: {
-  readonly onAdd: (fields: readonly (readonly [string, string])[]) => void;
+  readonly name: string;
+  readonly mutate: Mutate;
+  readonly onClose: () => void;
 }): JSX.Element {
   const [text, setText] = useState('');
-  const fields = text.split('\n').flatMap((line) => {
-    const [, name, value = ''] = /^\s*([^=]+?)\s*=\s?(.*)$/.exec(line) ?? [];
-    return name === undefined ? [] : [[name, value] as const];
-  });
+  useDraft(text !== '');
+  const lines = text.split('\n').filter((line) => line.trim() !== '');
+  const fields = lines.map((line) => /^\s*([^=]+?)\s*=\s?(.*)$/s.exec(line)?.slice(1) ?? []);
+  const invalidLine = lines.find((_, at) => fields[at]?.length === 0);
   return (
-    <form
-      class="entry"
-      onSubmit={(event) => {
-        event.preventDefault();
-        if (fields.length > 0) onAdd(fields);
-      }}
-    >
+    <div class="entry">
       <label>
         One field per line
         <textarea
@@ -283,10 +295,20 @@ function NewEntry({
           value={text}
           onInput={({ currentTarget }) => setText(currentTarget.value)}
         />
+        {invalidLine !== undefined && (
+          <span class="trouble">“{invalidLine}” is not of the form name=value.</span>
+        )}
       </label>
-      <button class="main" disabled={fields.length === 0}>
-        Add
+      <button type="button" onClick={onClose}>
+        Discard
       </button>
-    </form>
+      <ActionButton
+        class="main"
+        disabled={lines.length === 0 || invalidLine !== undefined}
+        {...mutate(['XADD', name, '*', ...fields.flat()], onClose)}
+      >
+        Add
+      </ActionButton>
+    </div>
   );
 }

@@ -1,6 +1,6 @@
 /** Reads a stream: its consumer groups, their pending entries, and its entries. */
 
-import { toFields, isError, toList, runAll, toText, toArg, type Reply, type Arg } from './api-client.ts';
+import { toFields, toList, readAll, toText, toArg, type Reply, type Arg } from './api-client.ts';
 
 export interface Group {
   readonly name: string;
@@ -39,11 +39,10 @@ const pendingMax = 50;
  */
 export async function readStream(name: string, from: string, selectedGroup: string): Promise<Stream> {
   const key = toArg(name);
-  const [latest = null, groupList = null] = await runAll([
+  const [latest = null, groupList = null] = await readAll([
     ['XREVRANGE', key, from, '-', 'COUNT', entriesPerPage],
     ['XINFO', 'GROUPS', key],
   ]);
-  if (isError(latest)) throw new Error(latest.error);
   const entries = toList(latest).map(parseEntry);
   const groupInfos = toList(groupList).map(toFields);
   const group = [
@@ -53,7 +52,7 @@ export async function readStream(name: string, from: string, selectedGroup: stri
   ].find((fields) => fields !== undefined);
   if (group === undefined) return { groups: [], entries, pendingEntries: [], group: '' };
   const groupName = toText(group['name']);
-  const [pending = null, ...consumers] = await runAll([
+  const [pending = null, ...consumers] = await readAll([
     ['XPENDING', key, toArg(groupName), '-', '+', pendingMax],
     ...groupInfos.map(({ name: each }): readonly Arg[] => ['XINFO', 'CONSUMERS', key, toArg(toText(each))]),
   ]);

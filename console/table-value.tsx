@@ -7,16 +7,18 @@ import {
   applyEdits,
   collections,
   formatCommand,
-  ConflictError,
   pageLength,
+  rebaseEdit,
+  validateEdits,
   type CollectionKind,
   type Page,
 } from './collections.ts';
 import type { EditorProps } from './editor.ts';
-import { findDuplicateName, type Edit, type Element } from './element-changes.ts';
+import { expiryColumn, type Edit, type Element } from './element-changes.ts';
 import { usePolling, type PollResult } from './use-polling.ts';
-import { Outcome, SaveBar, type Change } from './save-bar.tsx';
-import { parseDurationMs, pluralize, formatSize } from './format.ts';
+import { ConflictError, type ExpiryEdit } from './save.ts';
+import { Outcome, SaveBar, savedText, type Change } from './save-bar.tsx';
+import { pluralize, formatSize } from './format.ts';
 
 const visibleLinesMax = 6;
 
@@ -26,8 +28,12 @@ interface CurrentPage extends Page {
 }
 
 interface Conflict {
+  /** The key of the edit. */
   readonly id: string;
-  readonly actual: string | undefined;
+  /** What another client has done, such as `removed a`. */
+  readonly text: string;
+  /** The edit that overrides the other client; undefined if there is no safe one. */
+  readonly override: Edit | undefined;
 }
 
 export function TableValue(props: EditorProps & { readonly type: string }): JSX.Element | null {
@@ -50,7 +56,14 @@ function Table(props: TableProps): JSX.Element {
   const { edits, conflict } = editState;
   return (
     <>
-      <Summary {...props} onFind={setSearchText} onAdd={editState.add} />
+      <Summary
+        {...props}
+        onFind={(text) => {
+          setSearchText(text);
+          setCursors(['0']);
+        }}
+        onAdd={editState.add}
+      />
       <div class="body" tabIndex={0} role="region" aria-label={`${kind.title} ${name}`}>
         <table class={`cells${kind.hasPositions ? ' places' : ''}`}>
           <HeaderRow kind={kind} canWrite={canWrite} />
@@ -64,8 +77,8 @@ function Table(props: TableProps): JSX.Element {
             />
           </tbody>
         </table>
-        {searchText !== '' && page?.elements.length === 0 && <p class="facts">No {kind.element} matches.</p>}
-        {searchText === '' && (cursors.length > 1 || page?.next !== undefined) && (
+        {searchText !== '' && page !== undefined && <p class="facts">{describeSearch(kind, page, from)}</p>}
+        {(cursors.length > 1 || page?.next !== undefined) && (
           <p class="pages">
             <button
               type="button"
@@ -88,31 +101,45 @@ function Table(props: TableProps): JSX.Element {
         <SaveBar
           changes={Array.from(edits.values(), (change) => describeEdit(name, kind, change))}
           isReady={page !== undefined}
-          errorText={validateEdits(kind, edits)}
+          errorText={validateEdits(kind, [...edits.values()])}
           outcome={errorText || editState.outcome}
           onSave={editState.save}
           onDiscard={editState.discard}
         >
-          {conflict !== undefined && (
-            <p class="trouble">
-              <i class="mark down" />
-              While you were editing, another client{' '}
-              {conflict.actual === undefined
-                ? `removed ${conflict.id}`
-                : `changed ${conflict.id} to ${conflict.actual}`}
-              .{' '}
-              {conflict.actual !== undefined && (
-                <button type="button" onClick={editState.accept}>
-                  Keep my edit
-                </button>
-              )}
-            </p>
-          )}
+          {conflict !== undefined && <ConflictChoice conflict={conflict} editState={editState} />}
         </SaveBar>
       ) : (
         <Outcome text={errorText} />
       )}
     </>
+  );
+}
+
+function describeSearch(kind: CollectionKind, { elements, next }: Page, from: string): string {
+  if (next !== undefined) return 'The search has paused. The next page continues it.';
+  return elements.length > 0 ? '' : `No ${from === '0' ? '' : 'further '}${kind.element} matches.`;
+}
+
+function ConflictChoice({
+  conflict: { id, text, override },
+  editState: { edit, drop },
+}: {
+  readonly conflict: Conflict;
+  readonly editState: EditState;
+}): JSX.Element {
+  return (
+    <p class="trouble">
+      <i class="mark down" />
+      Nothing was saved. While you were editing, another client {text}.{' '}
+      {override !== undefined && (
+        <button type="button" onClick={() => edit(id, override)}>
+          Keep my edit
+        </button>
+      )}{' '}
+      <button type="button" onClick={() => drop(id)}>
+        Drop my edit
+      </button>
+    </p>
   );
 }
 
@@ -123,7 +150,7 @@ function usePage(
 ): PollResult<CurrentPage> {
   return usePolling<CurrentPage>(async () => {
     if (type === null) return { elements: [], next: undefined };
-    if (searchText !== '') return { elements: await kind.find(name, searchText), next: undefined };
+    if (searchText !== '') return await kind.find(name, from, searchText);
     return { ...(await kind.read(name, from)), start: Number(from) };
   }, [version, elements, from, searchText]);
 }
@@ -135,14 +162,12 @@ interface EditState {
   readonly edit: (id: string, change: Edit) => void;
   readonly drop: (id: string) => void;
   readonly add: () => void;
-  readonly save: () => Promise<void>;
-  /** Resolves a conflict, so that the next save overwrites the other client's value. */
-  readonly accept: () => void;
+  readonly save: (expiry: ExpiryEdit | undefined) => Promise<boolean>;
   readonly discard: () => void;
 }
 
-/** Tracks unsaved edits by element id, and saves or discards them. */
-function useEdits({ name, kind, onSaved }: TableProps): EditState {
+/** Tracks unsaved edits by `toEditKey`, and saves or discards them. */
+function useEdits({ name, kind, metadata, onSaved }: TableProps): EditState {
   const [edits, setEdits] = useState<ReadonlyMap<string, Edit>>(new Map());
   const [conflict, setConflict] = useState<Conflict>();
   const [outcome, setOutcome] = useState('');
@@ -157,31 +182,48 @@ function useEdits({ name, kind, onSaved }: TableProps): EditState {
     if (isSame === true) drop(id);
     else put(new Map([...edits, [id, change]]));
   };
-  const finish = (message: string): void => {
-    put(new Map());
-    setOutcome(message);
-    onSaved();
-  };
-  const save = async (): Promise<void> => {
+  const save: EditState['save'] = async (expiry) => {
     try {
-      await applyEdits(name, kind, [...edits.values()]);
-      finish('Saved.');
+      await applyEdits(name, kind, [...edits.values()], { expiry, isNew: metadata.type === null });
     } catch (error) {
-      if (!(error instanceof ConflictError)) throw error;
-      setConflict({ id: [...edits.keys()][error.edit] ?? '', actual: error.actual });
+      const failed = error instanceof ConflictError && [...edits][error.check?.edit ?? -1];
+      if (!failed) throw error;
+      setConflict({ id: failed[0], ...describeConflict(kind, failed[1], error) });
+      onSaved();
+      return false;
     }
+    // Keep what the user has typed while the save was in flight.
+    setEdits((current) => new Map([...current].filter(([id, change]) => edits.get(id) !== change)));
+    setConflict(undefined);
+    setOutcome(savedText);
+    return true;
   };
-  const accept = (): void => {
-    const localEdit = conflict && edits.get(conflict.id);
-    if (localEdit?.before === undefined || conflict?.actual === undefined) return;
-    const cells =
-      kind.columns.length === 1
-        ? [conflict.actual]
-        : withActualValue(kind, localEdit.before, conflict.actual);
-    edit(conflict.id, { before: { ...localEdit.before, cells }, after: localEdit.after });
+  const add = (): void =>
+    edit(`new ${Math.random()}`, { before: undefined, after: kind.columns.map(() => '') });
+  return { edits, conflict, outcome, edit, drop, add, save, discard: () => put(new Map()) };
+}
+
+function describeConflict(
+  kind: CollectionKind,
+  { before, after }: Edit,
+  { check, actual }: ConflictError,
+): Omit<Conflict, 'id'> {
+  // An index may now belong to another item, so the user must edit the item again where it is now.
+  if (kind.title === 'List')
+    return { text: `changed or shifted the list at item ${before?.id}`, override: undefined };
+  const { column } = check ?? {};
+  if (before === undefined || column === undefined || actual === undefined)
+    return { text: `removed ${before?.id}`, override: after && { before: undefined, after } };
+  return {
+    text:
+      column === expiryColumn ? `changed the expiry of ${before.id}` : `changed ${before.id} to ${actual}`,
+    override: rebaseEdit(before, after, column, actual),
   };
-  const add = (): void => edit(`new ${Date.now()}`, { before: undefined, after: kind.columns.map(() => '') });
-  return { edits, conflict, outcome, edit, drop, add, save, accept, discard: () => finish('') };
+}
+
+/** Identifies the row that an edit belongs to. An edit of a list item must not follow its index to another item. */
+function toEditKey(kind: CollectionKind, { id, cells }: Element): string {
+  return kind.title === 'List' ? `item ${id} ${cells[0]}` : `name ${id}`;
 }
 
 function Summary({
@@ -261,8 +303,8 @@ function HeaderRow({
 }
 
 /**
- * Renders newly added elements, then the current page. `start` is the position of the page's first element, or undefined for search
- * results.
+ * Renders the edits that have no element on this page, and then the page. `start` is the position of the page's first element, or undefined
+ * for search results.
  */
 function Rows({
   kind,
@@ -277,34 +319,28 @@ function Rows({
   readonly editState: EditState;
   readonly canWrite: boolean;
 }): JSX.Element {
-  const added = [...edits].filter(([, { before }]) => before === undefined);
+  const stored = new Map(elements.map((element, at) => [toEditKey(kind, element), { element, at }]));
+  const ids = [...[...edits.keys()].filter((id) => !stored.has(id)), ...stored.keys()];
   return (
     <>
-      {added.map(([id, { after = [] }]) => (
-        <ElementRow
-          key={id}
-          kind={kind}
-          position="new"
-          cells={after}
-          state="added"
-          onEdit={(cells) => edit(id, { before: undefined, after: cells })}
-          onRemove={() => drop(id)}
-        />
-      ))}
-      {elements.map((element, at) => {
-        const { id } = element;
+      {ids.map((id) => {
+        const { element, at } = stored.get(id) ?? {};
         const localEdit = edits.get(id);
-        const before = localEdit?.before ?? element;
+        const before = localEdit === undefined ? element : localEdit.before;
         const isRemoved = localEdit !== undefined && localEdit.after === undefined;
+        const editedState = isRemoved ? 'removed' : before === undefined ? 'added' : 'changed';
+        const rank = start === undefined || at === undefined ? undefined : start + at;
         return (
           <ElementRow
             key={id}
             kind={kind}
-            position={formatPosition(kind, element, start === undefined ? undefined : start + at)}
-            cells={localEdit?.after ?? element.cells}
-            state={isRemoved ? 'removed' : localEdit === undefined ? '' : 'changed'}
+            position={before === undefined ? 'new' : formatPosition(kind, before, rank)}
+            cells={localEdit?.after ?? before?.cells ?? []}
+            state={localEdit === undefined ? '' : editedState}
             onEdit={canWrite ? (cells) => edit(id, { before, after: cells }) : undefined}
-            onRemove={() => edit(id, { before, after: isRemoved ? element.cells : undefined })}
+            onRemove={() =>
+              isRemoved || before === undefined ? drop(id) : edit(id, { before, after: undefined })
+            }
           />
         );
       })}
@@ -312,13 +348,8 @@ function Rows({
   );
 }
 
-/** Returns an element's cells with the value or score replaced by `actual`, which another client wrote. */
-function withActualValue(kind: CollectionKind, { cells }: Element, actual: string): readonly string[] {
-  return kind.columns[0] === 'Score' ? cells.with(0, actual) : cells.with(1, actual);
-}
-
 function columnClass(column: string | undefined): string {
-  return column === 'Score' || column === 'Expires' ? 'score' : '';
+  return { Score: 'score', Expires: 'score expires' }[column ?? ''] ?? '';
 }
 
 function formatPosition(kind: CollectionKind, { id }: Element, at: number | undefined): string {
@@ -348,21 +379,6 @@ function describeEdit(name: string, kind: CollectionKind, { before, after }: Edi
           : after[at] || '(empty)',
     command: call === undefined ? '' : formatCommand(name, call),
   };
-}
-
-function validateEdits(kind: CollectionKind, edits: ReadonlyMap<string, Edit>): string {
-  const changed = [...edits.values()].flatMap(({ after }) => (after === undefined ? [] : [after]));
-  if (
-    kind.title === 'Sorted set' &&
-    changed.some(([score = '']) => !/^[+-]?(?:inf|\d*\.?\d+(?:e[+-]?\d+)?)$/i.test(score))
-  )
-    return 'A score must be a number.';
-  const isInvalidExpiry = ({ before, after }: Edit): boolean =>
-    after?.[2] !== undefined && after[2] !== before?.cells[2] && parseDurationMs(after[2]) === undefined;
-  if ([...edits.values()].some(isInvalidExpiry))
-    return 'An expiry must be a duration such as “10 min” or “4 d”, or “never”.';
-  const duplicate = findDuplicateName(kind.planner, [...edits.values()]);
-  return duplicate === undefined ? '' : `The ${kind.element} “${duplicate}” appears twice.`;
 }
 
 function ElementRow({
@@ -432,7 +448,17 @@ function Cell({
   const [wasMultiline] = useState(text.includes('\n'));
   const escaped = useEscapedField(text);
   // Input fields strip carriage returns, so text that contains them is read-only.
-  if (onEdit === undefined || text.includes('\r')) return <span class="cell">{text || placeholder}</span>;
+  if (onEdit === undefined || text.includes('\r')) {
+    const note = onEdit && (
+      <em class="faint"> (read-only, because an edit would drop its carriage returns)</em>
+    );
+    return (
+      <span class="cell">
+        {text || placeholder}
+        {note}
+      </span>
+    );
+  }
   const field = {
     'aria-label': label,
     spellcheck: false,

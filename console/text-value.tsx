@@ -2,15 +2,15 @@
 
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import type { KeyInfoPage } from '../src/frontends/http/console/console-schemas.ts';
 import type { EditorProps } from './editor.ts';
 import { useEscapedField } from './escaped-text.ts';
 import { isJson, detectLineStyle, toOneLineJson, prettyJson, type LineStyle } from './json-text.ts';
-import { toBase64, toKeyBytes, toKeyFields, toKeyPath } from './key-names.ts';
+import { toBase64, toKeyBytes, toKeyPath } from './key-names.ts';
 import { diffLines } from './diff-merge.ts';
-import { ApiError, post, run, send, toText, toArg } from './api-client.ts';
+import { ApiError, run, send, toText, toArg } from './api-client.ts';
 import { usePolling } from './use-polling.ts';
-import { Outcome, SaveBar, type Change } from './save-bar.tsx';
+import { ConflictError, ExpiryConflictError, saveString, type ExpiryEdit, type SeenVersion } from './save.ts';
+import { Outcome, SaveBar, savedText, type Change } from './save-bar.tsx';
 import { SideBySide } from './siblings.tsx';
 import { describeStoredValue, isJsonType } from './stored-type.ts';
 import { formatSize } from './format.ts';
@@ -20,14 +20,11 @@ const editableBytesMax = 256 * 1024;
 const previewBytes = 16 * 1024;
 
 /** A version of the value as read from the node. Saving replaces only this version, and keeps the value's content type and expiry. */
-interface StoredVersion {
+interface StoredVersion extends SeenVersion {
   readonly text: string;
-  readonly etag: string;
-  /** The causal context; null unless the key is configured to keep siblings. */
-  readonly context: string | null;
   /** The content type; undefined if the writer did not specify it. */
   readonly type: string | undefined;
-  readonly expiresAt: string | null;
+  readonly expiresAtMs: number | undefined;
   readonly lineEnd: string;
   /** If single-line JSON is shown pretty-printed, its original style (compact or spaced). Saving restores this style. */
   readonly lineStyle: LineStyle | undefined;
@@ -51,14 +48,14 @@ export function TextValue(props: EditorProps): JSX.Element {
   const escaped = useEscapedField(text);
   const isNew = metadata.type === null;
   const becomesJson = draft?.becomesJson === true;
-  const isStoredAsJson = isJsonType(stored === undefined ? metadata.newType : stored.type);
+  const isStoredAsJson = isJsonType(chooseType(draft?.base ?? stored, metadata.newType));
   const parsesAsJson = useMemo(() => isJson(text), [text]);
   const missing = canWrite
     ? 'This key does not exist yet. Saving will create it.'
     : 'This key does not exist.';
   const emptyStatus = isNew ? missing : 'Reading…';
-  const outcome = errorText || (isSaved ? 'Saved.' : stored === undefined ? emptyStatus : '');
-  const isReadOnly = !canWrite || !(isNew || stored?.canEdit === true);
+  const outcome = errorText || (isSaved ? savedText : stored === undefined ? emptyStatus : '');
+  const isReadOnly = !canWrite || !(isNew || draft !== undefined || stored?.canEdit === true);
   return (
     <>
       <p class="facts">
@@ -124,7 +121,7 @@ interface TextEditor {
   readonly isSaved: boolean;
   readonly errorText: string;
   readonly edit: (change: Partial<Draft>) => void;
-  readonly save: () => Promise<void>;
+  readonly save: (expiry: ExpiryEdit | undefined) => Promise<boolean>;
   readonly discard: () => void;
 }
 
@@ -138,20 +135,16 @@ function useTextEditor({ name, metadata, version, onSaved }: EditorProps): TextE
     isNew ? undefined : await read(name, metadata.bytes ?? 0);
   const { value: stored, errorText, setValue } = usePolling(readStored, [version]);
 
-  const save = async (): Promise<void> => {
-    if (draft === undefined) return;
-    try {
-      // After a conflict, `isNew` is out of date until the next poll.
-      const base = conflicting ?? (isNew ? undefined : draft.base);
-      const keptType = base === undefined ? metadata.newType : base.type;
-      await write(name, draft.text, base, draft.becomesJson ? 'application/json' : keptType);
-    } catch (error) {
-      if (!(error instanceof ApiError) || error.status !== 412) throw error;
-      // If the key has been deleted, the read fails, and the next save creates the key.
-      setConflicting(undefined);
-      setConflicting(await read(name, 0));
-      return;
-    }
+  const save: TextEditor['save'] = async (expiry) => {
+    if (draft === undefined) return true;
+    // After a conflict, `isNew` is out of date until the next poll.
+    const seen = conflicting ?? (isNew ? undefined : draft.base);
+    const other = await write(name, draft, { seen, expiry, newType: metadata.newType });
+    setConflicting(other === 'deleted' ? undefined : other);
+    if (other !== undefined) onSaved();
+    if (other === 'deleted')
+      throw new Error('The key is gone, so nothing was saved. The next save creates it.');
+    if (other !== undefined) return false;
     const written = await read(name, 0);
     setValue(written);
     // Keep any text that the user typed while the save was in flight.
@@ -160,9 +153,8 @@ function useTextEditor({ name, metadata, version, onSaved }: EditorProps): TextE
         ? undefined
         : { text: current.text, base: written, becomesJson: false },
     );
-    setConflicting(undefined);
     setSaved(true);
-    onSaved();
+    return true;
   };
   const discard = (): void => {
     if (conflicting !== undefined) setValue(conflicting);
@@ -208,7 +200,7 @@ async function read(name: string, bytes: number): Promise<StoredVersion> {
       etag: '',
       context: null,
       type: undefined,
-      expiresAt: null,
+      expiresAtMs: undefined,
       lineEnd: '\n',
       lineStyle: undefined,
       canEdit: false,
@@ -225,18 +217,21 @@ async function read(name: string, bytes: number): Promise<StoredVersion> {
   const pretty = isJsonValue ? prettyJson(text) : undefined;
   // A textarea normalises line endings, so remember the original line ending and restore it on save.
   const lineEnd = text?.includes('\r\n') === true ? '\r\n' : '\n';
-  const canEdit = text !== undefined && !/[\r\n]/.test(text.replaceAll(lineEnd, ''));
+  const hasMixedLineEnds = /[\r\n]/.test(text?.replaceAll(lineEnd, '') ?? '');
   const contentType = headers.get('x-stored-type') === 'none' ? undefined : type;
   return {
     text: pretty ?? text?.replaceAll(lineEnd, '\n') ?? toBase64(value),
     etag: headers.get('etag') ?? '',
     context: headers.get('x-causal-context'),
     type: contentType,
-    expiresAt: headers.get('x-expires-at'),
+    expiresAtMs: Number(headers.get('x-expires-at')) || undefined,
     lineEnd,
     lineStyle: isJsonValue && pretty !== text ? detectLineStyle(text) : undefined,
-    canEdit,
-    summary: describeStoredValue({ contentType, bytes: value.length, isUtf8: text !== undefined }),
+    // With status 300, the body lists siblings that have just appeared.
+    canEdit: text !== undefined && !hasMixedLineEnds && reply.status !== 300,
+    summary:
+      describeStoredValue({ contentType, bytes: value.length, isUtf8: text !== undefined }) +
+      (hasMixedLineEnds ? '. Read-only, because an edit would change its line endings.' : ''),
   };
 }
 
@@ -257,40 +252,57 @@ function tryDecodeUtf8(value: Uint8Array): string | undefined {
   }
 }
 
-/** Replaces the version that was read, or creates a new key. Throws a `ApiError` with status 412 if the key has changed since the read. */
+function chooseType(like: StoredVersion | undefined, newType: string | undefined): string | undefined {
+  return like === undefined ? newType : like.type;
+}
+
+/**
+ * Replaces the version `seen`, or creates the key. If another client has changed the value, writes nothing and resolves to what is stored
+ * now. A change of the expiry alone is a conflict only if the save replaces the expiry.
+ */
 async function write(
   name: string,
-  text: string,
-  base: StoredVersion | undefined,
-  type: string | undefined,
-): Promise<void> {
+  draft: Draft,
+  options: {
+    readonly seen: StoredVersion | undefined;
+    readonly expiry: ExpiryEdit | undefined;
+    readonly newType: string | undefined;
+  },
+): Promise<StoredVersion | 'deleted' | undefined> {
+  const { text, becomesJson, base } = draft;
+  const { seen, expiry, newType } = options;
+  // A key that was deleted during the edit gets its former type, style and expiry again.
+  const like = seen ?? base;
   const serialized =
-    base?.lineStyle !== undefined && isJson(text)
-      ? toOneLineJson(text, base.lineStyle)
-      : text.replaceAll('\n', base?.lineEnd ?? '\n');
+    like?.lineStyle !== undefined && isJson(text)
+      ? toOneLineJson(text, like.lineStyle)
+      : text.replaceAll('\n', like?.lineEnd ?? '\n');
+  const type = becomesJson ? 'application/json' : chooseType(like, newType);
   const body = new TextEncoder().encode(serialized);
-  const query = typeof base?.expiresAt === 'string' ? `?expires_at=${base.expiresAt}` : '';
-  const put = async (condition: Readonly<Record<string, string>>): Promise<void> => {
-    const headers = {
-      Accept: 'application/json',
-      ...(type === undefined ? {} : { 'Content-Type': type }),
-      ...condition,
-    };
-    await send(toKeyPath(name) + query, { method: 'PUT', headers, body });
+  const trySave = async (version: StoredVersion | undefined): Promise<boolean> => {
+    try {
+      await saveString(name, {
+        body,
+        type,
+        seen: version,
+        expiresAtMs: (version ?? base)?.expiresAtMs,
+        expiry,
+      });
+      return true;
+    } catch (error) {
+      if (error instanceof ConflictError) return false;
+      throw error;
+    }
   };
-  if (typeof base?.context === 'string') return await put({ 'X-Causal-Context': base.context });
-  try {
-    await put(base === undefined ? { 'If-None-Match': '*' } : { 'If-Match': base.etag });
-  } catch (error) {
-    // Active-active keys and keys with siblings reject conditional writes. Fall back to a causal context, which also replaces only the
-    // version that was read.
-    if (!(error instanceof ApiError) || error.status !== 400) throw error;
-    if (base !== undefined) return await put({ 'X-Causal-Context': base.etag });
-    // A new key has no causal context, so check that no other client has created it during the edit.
-    const { keys } = await post<KeyInfoPage>('keys/about', { keys: [toKeyFields(name)] });
-    if (keys[0]?.type !== null) throw new ApiError(412, '', 'The key already exists.');
-    await put({});
-  }
+  if (await trySave(seen)) return undefined;
+  const current = await read(name, 0).catch((error: unknown) => {
+    if (error instanceof ApiError && error.status === 404) return 'deleted' as const;
+    throw error;
+  });
+  if (current === 'deleted' || current.text !== seen?.text || current.type !== seen.type) return current;
+  if (expiry !== undefined && expiry.seenAtMs !== current.expiresAtMs)
+    throw new ExpiryConflictError(current.expiresAtMs);
+  return (await trySave(current)) ? undefined : current;
 }
 
 function summarizeDraft(name: string, { text, base, becomesJson }: Draft): readonly Change[] {

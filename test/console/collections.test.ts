@@ -2,8 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import fc from 'fast-check';
 
-import { applyEdits, collections, ConflictError } from '../../console/collections.ts';
+import { applyEdits, collections } from '../../console/collections.ts';
+import { ConflictError, ExpiryConflictError, saveExpiry } from '../../console/save.ts';
 import { findDuplicateName, setPlanner, type Edit } from '../../console/element-changes.ts';
 import { run } from '../../console/api-client.ts';
 import { startConsoleHarness } from '../support/frontends/command-harness.ts';
@@ -73,7 +75,10 @@ test('a member that somebody has removed meanwhile is reported as gone [slow]', 
   await startConsoleHarness(t);
   await run('SADD', 'k', 'a');
   const saving = save('set', ['b'], () => run('SREM', 'k', 'a'));
-  await assert.rejects(saving, new ConflictError(0, undefined));
+  await assert.rejects(
+    saving,
+    (error) => error instanceof ConflictError && error.check?.column === undefined,
+  );
 });
 
 test('a field keeps its expiry when its value or name is edited, and gets the one that is typed', async (t) => {
@@ -103,4 +108,62 @@ test('a field keeps its expiry when its value or name is edited, and gets the on
     await run(...'HTTL k FIELDS 6 a b renamed c d e'.split(' ')),
     [100, -2, 100, -1, 3_600, 600],
   );
+});
+
+test('a save is refused if another client has changed anything that it replaces', async (t) => {
+  await startConsoleHarness(t);
+  const cases: readonly [type: string, command: string, rows: Rows, meanwhile: string][] = [
+    ['hash', 'HSET k a 1', ['a 2'], 'HEXPIRE k 100 FIELDS 1 a'],
+    ['hash', 'HSET k a 1', [undefined], 'HEXPIRE k 100 FIELDS 1 a'],
+    ['list', 'RPUSH k a b b', ['a', 'B'], 'LPOP k'],
+  ];
+  for (const [type, command, rows, meanwhile] of cases) {
+    await run('DEL', 'k');
+    await run(...command.split(' '));
+    await assert.rejects(
+      save(type, rows, () => run(...meanwhile.split(' '))),
+      ConflictError,
+      command,
+    );
+  }
+});
+
+test('a save is all or nothing, whatever is typed as a score or an expiry', async (t) => {
+  await startConsoleHarness(t);
+  const number = fc.stringMatching(/^-?\d{0,18}\.?\d(e-?\d{1,3})?$/);
+  const cell = fc.oneof(number, fc.constantFrom('nan', '1e999', '1e-999', '-inf', ''));
+  const property = fc.asyncProperty(cell, fc.constantFrom('', 'ms', 'y'), async (text, unit) => {
+    const [type, command, rows] =
+      unit === ''
+        ? ['zset', 'ZADD k 2 a 1 b', ['20 a', `${text} b`]]
+        : ['hash', 'HSET k a 1 b 2', ['a 9 1h', `b 2 ${text}${unit}`]];
+    await run('DEL', 'k');
+    await run(...command.split(' '));
+    const before = await save(type, []);
+    await save(type, rows).catch(async () => assert.deepEqual(await save(type, []), before));
+  });
+  const examples: [string, '' | 'y'][] = [
+    ['1e999', ''],
+    ['1e-999', ''],
+    ['99999', 'y'],
+  ];
+  await fc.assert(property, { seed: 7, numRuns: 25, examples });
+});
+
+test('an expiry replaces only the one that was seen, also on a key that refuses scripts', async (t) => {
+  await startConsoleHarness(t);
+  const check = async (): Promise<void> => {
+    await run('SET', 'k', 'v', 'EX', 100);
+    await assert.rejects(saveExpiry('k', { seenAtMs: undefined, ttlMs: 5_000 }), ExpiryConflictError);
+    await saveExpiry('k', { seenAtMs: Number(await run('PEXPIRETIME', 'k')), ttlMs: 5_000 });
+    assert.equal(await run('TTL', 'k'), 5);
+  };
+  await check();
+  const { fetch } = globalThis;
+  const refusing = t.mock.method(globalThis, 'fetch', async (path: string, init: { readonly body: string }) =>
+    init.body.includes('EVAL')
+      ? Response.json({ replies: [{ error: 'NO_HOME refused' }] })
+      : await fetch(path, init),
+  );
+  await check().finally(() => refusing.mock.restore());
 });

@@ -161,12 +161,16 @@ test('without a quorum, an empty list of failed requests is not reported as good
         detect(findings, { members, read, write })?.impact.title,
         `Clients must expect ${kinds} to fail`,
       );
-  assert.equal(detect([], { members })?.impact.title, 'No request failed in the last minute');
+  assert.equal(detect([], { members })?.impact.title, 'Clients of n3 may be failing');
 });
 
 test('an empty Failed tab reports good news only while the node responds and has a quorum', () => {
   const healthy = createSnapshot([]);
   assert.equal(describeEmptyFailureList(healthy), 'No request failed in the last 10 minutes.');
+  const describe = (page: object): string =>
+    describeEmptyFailureList({ ...healthy, requests: { ...healthy.requests, ...page } });
+  assert.match(describe({ running_ms: 40_000 }), /since a node started 40 s ago/);
+  assert.match(describe({ unreported: ['n3'] }), /Requests to n3 are unknown/);
   const ready = { read: false, write: false, message: '' };
   for (const [snapshot, expected] of [
     [createSnapshot([], { write: false }), /^Writes are failing, but/],
@@ -185,8 +189,8 @@ test('failures that are charted but hidden from the user are never denied, until
       { ...sample, at: sample.at + ageMs },
     ];
     const failing = { ...snapshot, traffic: snapshot.traffic && { ...snapshot.traffic, samples: charted } };
-    return [detectIncident(failing)?.impact.title ?? '', describeEmptyFailureList(failing)].map((text) =>
-      text.startsWith('No request failed'),
+    return [detectIncident(failing)?.impact.text ?? '', describeEmptyFailureList(failing)].map((text) =>
+      text.includes('No request failed'),
     );
   };
   assert.deepEqual([5_000, 60_000, 600_000].map(listDenials), [

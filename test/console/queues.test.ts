@@ -6,9 +6,9 @@ import * as bullmq6 from 'bullmq';
 import * as bullmq5 from 'bullmq5';
 
 import { toFields, toList, run, runAll, toText, type Arg } from '../../console/api-client.ts';
-import { rulesForVersion } from '../../console/queue-actions.ts';
-import { QueueSearch } from '../../console/queue-search.ts';
-import { fetchQueueCounts, fetchJobs, pauseQueue, retryJobs } from '../../console/queues.ts';
+import { pauseQueue, removeJob, retryJobs, rulesForVersion } from '../../console/queue-actions.ts';
+import { filterQueues, QueueSearch } from '../../console/queue-search.ts';
+import { fetchQueueCounts, fetchJobs } from '../../console/queues.ts';
 import { startConsoleHarness } from '../support/frontends/command-harness.ts';
 
 type Library = typeof bullmq6;
@@ -81,6 +81,16 @@ async function startQueueHarness(
       await failNext();
     },
     retry: async (id: string) => (isLibrary ? (await queue.getJob(id))?.retry() : retryJobs(name, [id])),
+    remove: async (id: string) => (isLibrary ? (await queue.getJob(id))?.remove() : removeJob(name, id)),
+    addFlow: (jobId: string) => {
+      const children = ['a', 'b'].map((part) => ({
+        name: part,
+        queueName: 'mails',
+        opts: { jobId: jobId + part },
+      }));
+      return flows.add({ name: 'report', queueName: 'mails', opts: { jobId }, children });
+    },
+    startNext: () => worker.getNextJob('token', { block: false }),
     pause: () => (isLibrary ? queue.pause() : pauseQueue(name, 'paused')),
     resume: () => (isLibrary ? queue.resume() : pauseQueue(name, 'resumed')),
   };
@@ -122,13 +132,30 @@ const steps: Readonly<Record<string, (harness: Harness) => Promise<unknown>>> = 
     await resume();
     assert.equal(await queue.count(), 10);
   },
+  'add jobs to remove': async ({ queue, addFlow }) => {
+    await queue.add('mail', {}, { jobId: 'unique', deduplication: { id: 'once' } });
+    for (const id of ['tree', 'ready', 'resting']) await addFlow(id);
+  },
+  ...Object.fromEntries(
+    ['plain', 'urgent', 'later', 'unique', 'child', 'tree', 'readya', 'readyb', 'restinga'].map((id) => [
+      `remove ${id}`,
+      ({ remove }: Harness) => remove(id),
+    ]),
+  ),
+  'remove the last child while paused': async ({ pause, remove, resume }) => {
+    await pause();
+    await remove('restingb');
+    await resume();
+  },
+  'refuse to remove a running job': async ({ startNext, remove }) =>
+    await assert.rejects(remove((await startNext()).id ?? ''), /locked|running/),
 };
 
 for (const [version, library] of [
   [5, bullmq5 as unknown as Library],
   [6, bullmq6],
 ] as const) {
-  test(`retry, pause and resume have the effects of BullMQ ${version} [slow]`, async (t) => {
+  test(`retry, remove, pause and resume have the effects of BullMQ ${version} [slow]`, async (t) => {
     const { redisPort } = await startConsoleHarness(t);
     const harnesses = [
       await startQueueHarness(t, library, redisPort, 'library'),
@@ -169,8 +196,8 @@ test('jobs in both lists of a paused queue are shown, and all wait after it is r
   await run('LPUSH', 'bull:q:wait', 3);
   await run('LPUSH', 'bull:q:paused', 1, 2);
   assert.deepEqual(
-    (await fetchJobs('bull:q')).waiting.map(({ id }) => id),
-    ['1', '2', '3'],
+    (await fetchJobs('bull:q')).map(({ id, state }) => `${state} ${id}`),
+    ['wait 3', 'paused 1', 'paused 2'],
   );
   await pauseQueue('bull:q', 'resumed');
   assert.deepEqual(await run('LRANGE', 'bull:q:wait', 0, -1), ['3', '2', '1']);
@@ -203,4 +230,23 @@ test('any number of queues is counted [slow]', async (t) => {
     (await fetchQueueCounts(names)).map(({ name, waiting }) => [name, waiting]),
     names.map((name) => [name, 1]),
   );
+});
+
+test('a job whose key is missing can be removed, and the next job of a scheduler cannot', async (t) => {
+  await startConsoleHarness(t);
+  await run('HSET', 'bull:q:meta', 'version', 'bullmq:6.7.12');
+  await run('ZADD', 'bull:q:delayed', 1, 'ghost', 2, 'repeat:daily:5');
+  await run('ZADD', 'bull:q:repeat', 5, 'daily');
+  await run('HSET', 'bull:q:repeat:daily:5', 'rjk', 'daily');
+  await removeJob('bull:q', 'ghost');
+  await assert.rejects(removeJob('bull:q', 'repeat:daily:5'), /job scheduler/);
+  assert.deepEqual(await run('ZRANGE', 'bull:q:delayed', 0, -1), ['repeat:daily:5']);
+});
+
+test('a queue that cannot be read is not reported as missing', async (t) => {
+  t.mock.method(globalThis, 'fetch', async () =>
+    Response.json({ replies: [{ error: 'TRYAGAIN no quorum' }] }),
+  );
+  await assert.rejects(fetchQueueCounts(['bull:q']), /no quorum/);
+  await assert.rejects(filterQueues(['bull:q']), /no quorum/);
 });

@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 
 import { parseArgs } from '../../console/parse-args.ts';
+import { quoteBytes } from '../../console/escapes.ts';
 import { formatRequestCount, countFailed, countSlow } from '../../console/failure-counts.ts';
 import { detectLineStyle, toOneLineJson, prettyJson } from '../../console/json-text.ts';
 import { mergeTexts } from '../../console/diff-merge.ts';
@@ -56,6 +57,16 @@ test('any bytes can be typed with escapes', () => {
   fc.assert(property, seeded);
 });
 
+test('any bytes are shown as an argument that gives the same bytes', () => {
+  const text = fc.string({ unit: 'binary' }).map((each) => new TextEncoder().encode(`\\"${each}`));
+  const property = fc.property(fc.oneof(fc.uint8Array(), text), (bytes) => {
+    const [word] = parseArgs(quoteBytes(bytes));
+    const sent = typeof word === 'object' ? Buffer.from(word.base64, 'base64') : Buffer.from(String(word));
+    assert.deepEqual(sent, Buffer.from(bytes));
+  });
+  fc.assert(property, seeded);
+});
+
 test('any JSON is formatted as JSON.stringify does, and restored to the same text', () => {
   const property = fc.property(fc.jsonValue(), (value) => {
     const [text, pretty] = [JSON.stringify(value), JSON.stringify(value, null, 2)];
@@ -82,8 +93,8 @@ test('a merge keeps the digits of numbers, and takes the latest of single values
     toOneLineJson(merged, 'compact'),
     String.raw`{"id":1234567890123456789,"ids":[1234567890123456789,"\u00e9",1234567890123456788],"state":"new","price":1.50}`,
   );
-  assert.equal(mergeTexts(['oldest', 'older', 'latest']), 'latest');
-  assert.equal(mergeTexts(['a\nold\nz\nkept', 'a\nnew\nz']), 'a\nnew\nz\nkept');
+  assert.equal(mergeTexts(['oldest', 'older', 'latest']), 'oldest\nolder\nlatest');
+  assert.equal(mergeTexts(['a\nold\nz\nkept', 'a\nnew\nz']), 'a\nold\nnew\nz\nkept');
   const deep = '['.repeat(50_000) + ']'.repeat(50_000);
   assert.equal(mergeTexts([deep, deep]), deep);
 });

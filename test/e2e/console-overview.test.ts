@@ -81,7 +81,7 @@ describe("the console's overview", { skip: withoutBrowser() }, () => {
     await says(page, '.chart', /Errors 0 failed\/s[\d.]*[1-9][\d.]* client errors\/s/);
     await page.getByRole('tab', { name: 'Failed' }).click();
     // On a starved machine, one of the console's own requests may have failed.
-    await says(page, '#panel', /No request failed in the last 10 minutes\. Client errors|Outcome/);
+    await says(page, '#panel', /No request failed .* Client errors|Outcome/);
     assert.doesNotMatch(await page.locator('#panel').innerText(), /NO-SUCH/i);
   });
 

@@ -9,6 +9,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { after, before, describe, test } from 'node:test';
 import { createClient } from '@redis/client';
 import { Redis } from 'ioredis';
+import type { Page } from 'playwright-core';
 
 import { withoutProgram } from '../support/skips.ts';
 import { hasStatus } from '../../src/program/api-client/key-client.ts';
@@ -160,9 +161,15 @@ describe('a cluster that gets users while it runs', () => {
     async (context) => {
       const browser = await startBrowser();
       context.after(() => browser.close());
-      const login = { httpCredentials: { username: 'ops', password: 'root' } };
-      const page = await openPage(browser, login);
-      await page.goto(urlOf('n1'));
+      const logIn = async (name: string, password: string): Promise<Page> => {
+        const opened = await openPage(browser);
+        await opened.goto(urlOf('n1'));
+        await opened.getByLabel('Name, unless').fill(name);
+        await opened.getByLabel('Password').fill(password);
+        await opened.keyboard.press('Enter');
+        return opened;
+      };
+      const page = await logIn('ops', 'root');
       await page.locator('.health', { hasText: 'All 3 nodes are up' }).waitFor();
       await page.locator('#key').fill('cart/1');
       await page.locator('#key').press('Enter');
@@ -171,9 +178,7 @@ describe('a cluster that gets users while it runs', () => {
       });
       assert.equal(await page.locator('#value').inputValue(), 'apples');
 
-      const other = { httpCredentials: { username: 'alice', password: 'secret' } };
-      const narrow = await openPage(browser, other);
-      await narrow.goto(urlOf('n1'));
+      const narrow = await logIn('alice', 'secret');
       await narrow.locator('.health', { hasText: 'The cluster is available.' }).waitFor();
       await narrow.getByRole('treeitem', { name: 'cart/' }).waitFor();
     },

@@ -15,6 +15,7 @@ const copied = [
   'tsconfig.json',
   'nodes.json',
   'bin',
+  'console',
   'deploy',
   'docs',
   'scripts',

@@ -136,7 +136,7 @@ async function addUser(rawName: string, options: AddOptions): Promise<void> {
     const fileArgs = nodesFile === defaultConfigPath ? [] : ['--into', nodesFile];
     const command = formatCommandLine('user', 'add', 'ops', '--admin', ...fileArgs);
     printDiagnostic(
-      `There is no admin user yet, but maintenance commands and the console require one. To add one: ${command}`,
+      `There is no admin user yet, but maintenance commands require one. To add one: ${command}`,
     );
   }
 }

@@ -5,7 +5,8 @@
  *   Authorization: Bearer <token>                      programs; the token identifies the user
  *   /redis/get/cart?_token=<token>                     Upstash clients that send no headers
  *
- * A browser that gets a 401 prompts its user, and then sends the name and password with each request.
+ * A browser that gets a 401 prompts its user, and then sends the name and password with each request. The user could never log out, so the
+ * console gets 403 instead, and shows its own login form.
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
@@ -13,6 +14,7 @@ import { isAllowed, type Access } from '../../access/access.ts';
 import { decodeSecret, type Credentials, type LoginResult } from '../../access/password-checker.ts';
 import type { Permission } from '../../access/permission.ts';
 import type { User, Users } from '../../access/users.ts';
+import { isFromConsole } from '../client-name.ts';
 import { isRedisPath, refuseNotApplied, type ErrorReply } from '../connection/error-reply.ts';
 import type { KeyRequestContext } from '../kv/key-request-context.ts';
 import { isKeyPath, parseKeyPath, type RequestTarget } from '../kv/key-path.ts';
@@ -46,12 +48,16 @@ export function admitRequest(
   const permission = routePermission ?? 'user';
   if (permission === 'none') return serve(undefined);
 
+  function refuseLogin(error: ErrorReply): void {
+    const isPromptless = error.code === 'LOGIN_REQUIRED' && isFromConsole(exchange.requestHeaders);
+    refuseNotApplied(exchange, isPromptless ? { ...error, status: 403 } : error);
+  }
   function authorize(user: User | undefined): void {
     if (user !== undefined && isAllowed(user, permission, keysOfPath(target))) return serve(user);
     const reason = `${method} ${routePermission === undefined ? '(unknown route)' : redactPath(target.path)} without permission`;
     access.recordRefusal({ user: user?.name, address: remoteAddress, reason });
     // Send 401 rather than 403 to an unauthenticated client, since logging in may give it the permission.
-    if (user === undefined || user === users.anonymous) return refuseNotApplied(exchange, loginRequiredError);
+    if (user === undefined || user === users.anonymous) return refuseLogin(loginRequiredError);
     refuseNotApplied(exchange, {
       code: 'PERMISSION_DENIED',
       message: `${user.name} ${deniedMessages[permission]}`,
@@ -59,7 +65,7 @@ export function admitRequest(
   }
   function onLogin(login: LoginResult): void {
     if (login.kind === 'authenticated') authorize(login.user);
-    else refuseNotApplied(exchange, toLoginError(login));
+    else refuseLogin(toLoginError(login));
   }
 
   const authorization = resolveAuthorization(exchange, target);

@@ -1,5 +1,6 @@
 /**
- * Serves the static files of the console at `/ui`, and of the playground at `/ui/playground/`. They contain no stored data.
+ * Serves the static files of the console at `/ui`, and of the playground at `/ui/playground/`. They contain no stored data, and need no
+ * login, because the console has its own login form.
  *
  * Cross-origin requests to the store are refused (`cross-origin-guard.ts`), but any site may link to the console. The console's Content
  * Security Policy restricts scripts and requests to this node, and forbids framing.
@@ -36,11 +37,11 @@ const securityPolicy = [
 export function consoleRoutes(): readonly Route[] {
   return [
     ...files.map(([path, page, file, type]) =>
-      route(`GET ${path}`, 'user', async () => withSecurityHeaders(type, await readPageFile(page, file))),
+      route(`GET ${path}`, 'none', async () => withSecurityHeaders(type, await readPageFile(page, file))),
     ),
     // The playground uses relative URLs, so its path needs the trailing slash. The URL fragment encodes the simulation run, and browsers
     // preserve it across the redirect.
-    route('GET /ui/playground', 'user', () => ({ status: 302, headers: ['Location', 'playground/'] })),
+    route('GET /ui/playground', 'none', () => ({ status: 302, headers: ['Location', 'playground/'] })),
   ];
 }
 

@@ -118,6 +118,16 @@ export const requestsSchema = z.object({
     .boolean()
     .optional()
     .describe('whether more requests were slow than are listed; nodes of earlier releases omit it'),
+  unreported: z
+    .array(z.string())
+    .optional()
+    .describe('the nodes whose requests are unknown, because they did not respond'),
+  running_ms: z
+    .number()
+    .optional()
+    .describe(
+      'the shortest uptime of the nodes that responded; a node forgets its requests when it restarts',
+    ),
 });
 export type RequestsPage = z.infer<typeof requestsSchema>;
 

@@ -104,6 +104,7 @@ export class ReplyRecorder {
     }
     const isStored = failure === undefined || (failure.details?.acknowledged ?? 0) > 0;
     if (!isRead(request) && isStored) this.#recordWrite(request);
+    if (isFromConsole(headers)) return;
     if (failure !== undefined && outcome === 'store-error')
       recent.recordFailure(toFailure(request, failure), () => describe(request, reply));
     else if (tookMs !== undefined && tookMs > recent.slowerThanMs)

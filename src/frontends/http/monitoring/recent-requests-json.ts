@@ -114,6 +114,7 @@ export function mergeRequestPages(pages: readonly RequestsPage[]): RequestsPage 
     slow: newestFirst(slow),
     more_failed: pages.some((page) => page.more_failed === true),
     more_slow: pages.some(hasMoreSlow) || slow.length > listedRequestsMax,
+    running_ms: Math.min(...pages.flatMap((page) => page.running_ms ?? [])),
   };
 }
 

@@ -174,6 +174,24 @@ test('the requests that are listed as failed are those that are charted as error
   }
 });
 
+test("the console's own failures are not listed, and a node that does not report is named", async (context) => {
+  const { node, http, read } = await startWithUsers(context);
+  const [peer = assert.fail()] = node.peers();
+  node.peers = () => [{ ...peer, up: false }];
+  node.updateKeys = async () => ({ kind: 'refused', code: 'OVERLOADED', message: 'refused' });
+  for (const [name, failedCount] of [
+    ['console', 0],
+    ['shop', 3],
+  ] as const) {
+    const headers = { ...authAs('ops').headers, 'X-Client-Name': name };
+    await http.request('POST', '/kv/a?add=1', { headers });
+    for (const command of [['INCR', 'a'], ['FLUSHDB']])
+      await http.request('POST', '/commands', { headers, body: JSON.stringify({ commands: [command] }) });
+    const { failed, unreported } = await read<RequestsPage>('/debug/requests');
+    assert.deepEqual([failed.length, unreported], [failedCount, [peer.id]]);
+  }
+});
+
 test('a failed request is listed with its client, cause and outcome, for users who may read its key', async (context) => {
   const { node, http, redis, read } = await startWithUsers(context);
   node.peers = () => [

@@ -14,6 +14,7 @@ import {
   activitySchema,
   requestsSchema,
   type ActivityPage,
+  type RequestsPage,
   type UserPage,
 } from '../console/console-schemas.ts';
 import { mergeRequestPages, buildRequestsPage } from './recent-requests-json.ts';
@@ -27,32 +28,38 @@ interface RecentRoutesOptions {
 }
 
 export function recentRoutes({ node, history, peerClient }: RecentRoutesOptions): readonly Route[] {
-  /** Fetches a path from all other members that are up, and returns the valid responses. */
+  /** Fetches a path from all other members that are up, and returns the valid responses by node id. */
   async function fetchFromPeers<Schema extends z.ZodType>(
     path: string,
     authorization: string | undefined,
     schema: Schema,
-  ): Promise<readonly z.infer<Schema>[]> {
+  ): Promise<ReadonlyMap<string, z.infer<Schema>>> {
     const livePeers = node.peers().filter((peer) => peer.up);
     const pages = await Promise.all(
       livePeers.map(({ id }) =>
         peerClient.fetchJson(id, path, authorization, peerPageWaitMs).catch(() => undefined),
       ),
     );
-    return pages.flatMap((page) => schema.safeParse(page).data ?? []);
+    return new Map(
+      livePeers.flatMap(({ id }, index) => {
+        const { success, data } = schema.safeParse(pages[index]);
+        return success ? [[id, data] as const] : [];
+      }),
+    );
   }
 
   return [
     route('GET /debug/requests', 'user', async ({ query, exchange: { user, requestHeaders } }) => {
       const isLocalOnly = isLocalScope(parseQueryFields(query, ['of']).of);
-      const local = buildRequestsPage(node, history, user);
+      const local = { ...buildRequestsPage(node, history, user), running_ms: Math.round(performance.now()) };
       if (isLocalOnly) return json(local);
       const pages = await fetchFromPeers(
         '/debug/requests?of=node',
         requestHeaders.authorization,
         requestsSchema,
       );
-      return json(mergeRequestPages([local, ...pages]));
+      const unreported = node.peers().flatMap(({ id }) => (pages.has(id) ? [] : id));
+      return json({ ...mergeRequestPages([local, ...pages.values()]), unreported } satisfies RequestsPage);
     }),
     route('GET /keys/activity', 'user', async ({ query, exchange }) => {
       const { user, requestHeaders, remoteAddress } = exchange;
@@ -73,7 +80,7 @@ export function recentRoutes({ node, history, peerClient }: RecentRoutesOptions)
       });
       const path = `/keys/activity?${peerQuery.toString().replaceAll('+', '%20')}`;
       const pages = await fetchFromPeers(path, requestHeaders.authorization, activitySchema);
-      return json({ ...mergeActivity([local, ...pages]), may_write: user?.mayWrite(key) !== false });
+      return json({ ...mergeActivity([local, ...pages.values()]), may_write: user?.mayWrite(key) !== false });
     }),
     route('GET /user', 'user', ({ exchange: { user } }) =>
       json({

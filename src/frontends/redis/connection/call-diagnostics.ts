@@ -84,7 +84,7 @@ export function recordCall(session: Session, finished: FinishedCall): void {
       listKeys: () => listKeyUses(session, finished),
     });
   }
-  if (error !== undefined && outcome === 'store-error')
+  if (error !== undefined && outcome === 'store-error' && !session.isConsole)
     recent.recordFailure(classifyFailure(error, reply, getCall()), () =>
       toFinishedRequest(session, finished),
     );
@@ -95,7 +95,7 @@ export function recordCall(session: Session, finished: FinishedCall): void {
     if (token !== undefined) activity.recordWriter(token, session.label);
     if (token === undefined || activity.isWatching) recordChange(session, getCall());
   }
-  if (tookMs === undefined || finished.queuedMs + tookMs <= recent.slowerThanMs) return;
+  if (session.isConsole || tookMs === undefined || finished.queuedMs + tookMs <= recent.slowerThanMs) return;
   recent.recordSlow(toFinishedRequest(session, finished), error && classifyFailure(error, reply, getCall()));
 }
 
@@ -121,8 +121,10 @@ export function recordRefusal(
   { event, code, message }: Pick<Failure, 'code' | 'message'> & { readonly event: string },
   call: DescribedCall,
 ): void {
+  // The console shows the refusal to its user, and no application is affected.
+  if (session.isConsole) return;
   const { history, observer } = session.server;
-  if (!session.isConsole) history.traffic.refusalCount++;
+  history.traffic.refusalCount++;
   history.recent.recordFailure({ code, message, outcome: 'not-applied' }, () => {
     const { label: client, address } = session;
     observer.log('warn', event, `refused a request: ${message}`, { command: call.name, client, address });
