@@ -142,7 +142,7 @@ describe('a cluster that gets users while it runs', () => {
     const got = await runCommand(['get', 'cart/3', ...place, '--user', 'alice:secret']);
     assert.equal(got.stdout, 'plums', got.stderr);
     const refused = await runCommand(['get', 'cart/3', ...place]);
-    assert.equal(refused.code, 1);
+    assert.equal(refused.code, 3);
     assert.match(
       refused.stderr,
       /authentication required.*\nGive credentials with --user <name:password>, or in MINI_DYNAMO/,

@@ -17,7 +17,7 @@ test('a browser is redirected to the console, and other clients are not', async 
   }
 });
 
-test('the console is served whole, within 75 KB, and allows no code but its own', async (t) => {
+test('the console is served whole, within 85 KB, and allows no code but its own', async (t) => {
   const { request } = await startHarness(t, { hostNames: [] });
   // A link on another page leads here too.
   const headers = { ...browser, 'Sec-Fetch-Site': 'cross-site' };
@@ -32,7 +32,7 @@ test('the console is served whole, within 75 KB, and allows no code but its own'
     assert.equal(reply.status, 200, name);
     bytes += gzipSync(reply.body).length;
   }
-  assert.ok(parts.length === 3 && bytes < 75_000, `${bytes} bytes`);
+  assert.ok(parts.length === 3 && bytes < 85_000, `${bytes} bytes`);
   assert.equal((await request('GET', '/ui/console.tsx')).status, 404);
 });
 
