@@ -16,7 +16,10 @@ const [queue, group] = ['mails', 'senders'];
 /** A mail that stays unacknowledged for this long is claimed by another worker. Sending must take less time than this. */
 const timeoutMs = Number(process.env.TIMEOUT_MS ?? 30_000);
 
-export const redis = new Cluster(addresses);
+/** Only a connection with `cluster-mode` in its name gets the slot map. */
+const options = { redisOptions: { connectionName: 'cluster-mode' } };
+
+export const redis = new Cluster(addresses, options);
 
 /** Enqueues a mail. If the reply is lost, the client may retry, so the mail may be enqueued twice. */
 export async function addMail(mail) {
@@ -29,7 +32,7 @@ export async function addMail(mail) {
  */
 export async function work(name, send, signal) {
   // Blocking reads need their own connection, because a blocked connection cannot run other commands.
-  const waiting = new Cluster(addresses);
+  const waiting = new Cluster(addresses, options);
   signal?.addEventListener('abort', () => waiting.disconnect());
   while (!signal?.aborted) {
     try {

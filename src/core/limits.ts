@@ -8,7 +8,7 @@
  *   pub/sub message, its connection, forwarding   32    wraps; the receiver restores the high bits
  *   RPC sequence number                           32    wraps, skipping numbers in use
  *   send time of a message, in ticks of 16 ms     16    wraps; only differences are used
- *   timer delay                                   31    is split; `CLIENT PAUSE` and `DEBUG SLEEP` are capped at 24 days
+ *   timer delay                                   31    is split; `DEBUG SLEEP` is capped at 24 days
  *   logical counter of a timestamp                16    carries into the milliseconds
  *   timestamp, expiry time, tombstone floor       48    lasts until the year 10889
  *   incarnation, epoch                            32    lasts at one restart or membership change a second

@@ -133,14 +133,12 @@ export class Site {
 
   /** Finds a hash tag that cluster-mode clients send to the machine that will fail. */
   async findVictimTag(): Promise<string> {
-    const ranges = (await this.call(hostOf(victim), ports.client, 'CLUSTER', 'SLOTS')) as [
-      number,
-      number,
-      [string],
-    ][];
+    const redis = this.connect(hostOf(victim), ports.client);
+    await redis.client('SETNAME', 'cluster-mode');
+    const ranges = await redis.cluster('SLOTS').finally(() => redis.disconnect());
     const tags = Array.from({ length: 100 }, (_, index) => `{${index}}`);
     const isAtVictim = (tag: string): boolean =>
-      ranges.find(([, to]) => slotOf(Buffer.from(tag)) <= to)?.[2][0] === hostOf(victim);
+      ranges.find(([, to]) => slotOf(Buffer.from(tag)) <= to)?.[2]?.[0] === hostOf(victim);
     return tags.find(isAtVictim) ?? assert.fail(`${victim} has no slots`);
   }
 

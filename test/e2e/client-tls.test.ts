@@ -129,7 +129,7 @@ describe('nodes that speak TLS with clients and with each other', () => {
     const login = { username: 'alice', password: 'secret' };
     const first = new Redis({ host, port: portOf('n1'), tls: { ca }, ...login });
     const many = new Redis.Cluster([{ host, port: portOf('n1') }], {
-      redisOptions: { tls: { ca }, ...login },
+      redisOptions: { tls: { ca }, ...login, connectionName: 'cluster-mode' },
       slotsRefreshTimeout: waitTimeoutMs,
     });
     const socket = {

@@ -180,6 +180,7 @@ test(
       (await fetch(`http://${address.host}:${address.port}/ready?keys=most`)).ok;
     await until(hasMoved, 'the client stays with the hung node');
     assert.equal(await isReady(), false);
+    await redis.client('SETNAME', 'cluster-mode');
     assert.ok((await redis.cluster('SLOTS')).every(([, , owner]) => owner?.[1] !== address.port));
 
     strace.kill('SIGKILL');

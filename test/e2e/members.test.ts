@@ -121,7 +121,7 @@ async function namedBy(id: string): Promise<readonly (readonly number[])[]> {
   const page = await clientOf(id).request('GET', '/debug/cluster');
   assert.ok(hasStatus(page, 200), formatStatus(page));
   const redis = connect(cluster.node(id).address.port, '127.0.0.1');
-  redis.end('CLUSTER NODES\r\n');
+  redis.end('CLIENT SETNAME cluster-mode\r\nCLUSTER NODES\r\n');
   const portsIn = (said: string, pattern: RegExp): readonly number[] =>
     [...said.matchAll(pattern)].map(([, port]) => Number(port)).toSorted((left, right) => left - right);
   return [portsIn(page.body.toString(), /"url":"[^"]*:(\d+)"/g), portsIn(await text(redis), /:(\d+)@/g)];

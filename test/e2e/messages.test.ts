@@ -75,7 +75,7 @@ describe('two nodes, of which one dies', () => {
       listen: async (channel, heard) => {
         const client = new Cluster(
           ports.map((port) => ({ host, port })),
-          { slotsRefreshTimeout: waitTimeoutMs },
+          { slotsRefreshTimeout: waitTimeoutMs, redisOptions: { connectionName: 'cluster-mode' } },
         );
         client.on('message', (_channel, message) => heard.push(Number(message)));
         client.on('error', () => {});
@@ -87,6 +87,7 @@ describe('two nodes, of which one dies', () => {
       name: 'node-redis',
       listen: async (channel, heard) => {
         const client = createCluster({
+          defaults: { name: 'cluster-mode' },
           rootNodes: ports.map((port) => ({ url: `redis://${host}:${port}` })),
           topologyRefreshOnReconnectionAttemptStrategy: 100,
         });
@@ -149,7 +150,10 @@ describe('two nodes, of which one dies', () => {
 
   test('socket.io servers share their events, even after a node dies', async (context) => {
     const open = (port: number): Cluster =>
-      new Cluster([{ host, port }], { slotsRefreshTimeout: waitTimeoutMs });
+      new Cluster([{ host, port }], {
+        slotsRefreshTimeout: waitTimeoutMs,
+        redisOptions: { connectionName: 'cluster-mode' },
+      });
     const chats = await Promise.all(
       ports.map((port) =>
         openChat(

@@ -102,8 +102,8 @@ describe('a cluster from init behind its proxy', { skip: withoutLinux || without
   });
 
   test('a client that detects clusters finds one server', async () => {
-    const replies = await send(appLogin(), 'CLIENT SETINFO LIB-NAME rueidis', 'CLUSTER SLOTS');
-    assert.equal(replies[2], '-ERR This instance has cluster support disabled');
+    const replies = await send(appLogin(), 'CLUSTER SLOTS');
+    assert.match(String(replies[1]), /^-ERR This instance has cluster support disabled/);
   });
 
   test('the kernel probes a silent connection to a node within 15 s', async () => {

@@ -33,14 +33,17 @@ interface Work {
 async function connectIoredis(ports: readonly number[]): Promise<Client> {
   const client = new Cluster(
     ports.map((port) => ({ host, port })),
-    { slotsRefreshTimeout: waitTimeoutMs },
+    { slotsRefreshTimeout: waitTimeoutMs, redisOptions: { connectionName: 'cluster-mode' } },
   );
   await client.ping();
   return { increment: (key) => client.incr(key), close: () => client.disconnect() };
 }
 
 async function connectNodeRedis(ports: readonly number[]): Promise<Client> {
-  const client = createCluster({ rootNodes: ports.map((port) => ({ url: `redis://${host}:${port}` })) });
+  const client = createCluster({
+    defaults: { name: 'cluster-mode' },
+    rootNodes: ports.map((port) => ({ url: `redis://${host}:${port}` })),
+  });
   client.on('error', () => {});
   await client.connect();
   return { increment: (key) => client.incr(key), close: () => client.destroy() };

@@ -54,7 +54,9 @@ function assertData(cluster: TemporaryCluster): Promise<void> {
 }
 
 test('a cluster-mode client sends each key to its first replica, and lists each key once', async (t) => {
-  const client = new Cluster([slots.node('n1').address]);
+  const client = new Cluster([slots.node('n1').address], {
+    redisOptions: { connectionName: 'cluster-mode' },
+  });
   t.after(() => client.disconnect());
   for (const key of keys) assert.equal(await client.incr(key), 1);
   await client.hset('large', largeHash);

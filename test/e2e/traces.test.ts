@@ -152,7 +152,7 @@ for (const { name, request, span, questions } of [
     name: 'a Redis command on several keys',
     request: () => spanOfRedis(['MSET', 'one', 'hello', 'two', 'hello']),
     span: 'MSET',
-    questions: [...writes, ...writes].toSorted(),
+    questions: agreement,
   },
   {
     name: 'a Redis command that the owners agree on',

@@ -18,6 +18,30 @@ const merges = ['test/simulation/pipeline-merges.test.ts'];
 
 export const pipelineMutations: readonly Mutation[] = [
   {
+    name: 'pipeline-simple-write-waits',
+    guarantee: 'a SET or a delete takes effect after the earlier updates of its connection',
+    file: scheduler,
+    find: "return writeOrder === 'none' ? dependency : writeOrder;",
+    replace: 'return dependency;',
+    tests: wakeOrder,
+  },
+  {
+    name: 'pipeline-delete-waits',
+    guarantee: 'a delete follows earlier deletes too',
+    file: rules,
+    find: ' && later.kind !== deletion',
+    replace: '',
+    tests: scheduling,
+  },
+  {
+    name: 'pipeline-waves-are-limited',
+    guarantee: 'writes that cannot merge do not take a round trip each',
+    file: scheduler,
+    find: 'if (isWave) request.wavesLeft--;',
+    replace: '',
+    tests: scheduling,
+  },
+  {
     name: 'pipeline-key-order',
     guarantee: 'commands on one key take effect in the order of their connection',
     file: rules,
@@ -221,8 +245,8 @@ export const pipelineMutations: readonly Mutation[] = [
     name: 'held-input-keeps-its-order',
     guarantee: 'new input never overtakes held input',
     file: connection,
-    find: 'this.#heldInput.bytes > 0 || (this.#isWriteBlocked',
-    replace: '(this.#isWriteBlocked',
+    find: 'this.#heldInput.bytes > 0 || (isStuck',
+    replace: '(isStuck',
     tests: longPipelines,
   },
   {
@@ -285,7 +309,7 @@ export const pipelineMutations: readonly Mutation[] = [
     name: 'held-pop-keeps-reading',
     guarantee: 'a blocked client that has held input is seen to leave',
     file: connection,
-    find: ' || (this.#heldInput.bytes > 0 && this.#queue.mayHeadBlock)',
+    find: ' || this.#queue.mayHeadBlock',
     replace: '',
     tests: longPipelines,
   },

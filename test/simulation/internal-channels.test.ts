@@ -15,11 +15,7 @@ const samples = {
     '"reportsTo":"n1","totals":{"usedBytes":[#],"halfAgeMs":[null],"goneKeys":#,"goneBytes":#}}',
   'channel-filter': `${'00'.repeat(64)}40${'00'.repeat(63)}`,
   clients: '{"from":"n1","number":#,"words":["CLIENT","KILL","ID","1234"]}',
-  'cluster-clients':
-    '{"client":"client  ","up":["n1","n2","n3"],"opens":#,"isDeclared":false,"isInDoubt":false}',
-  'event-subscriptions':
-    '{"kind":"subscribed","identity":{"id":"n1 1","node":"n1","client":"client  ",' +
-    '"name":"channels __keyevent@0__:expired","isRecognised":true}}',
+  'cluster-clients': '{"client":"","isDeclared":true,"up":["n1","n2","n3"]}',
   'expired-keys': '["é",#]',
   'key-news': '{"node":"n1","incarnation":#,"number":#,"wants":true,"changed":[["é",#]]}',
   'redirected-keys': '{"to":#,"names":["é"]}',
@@ -46,7 +42,7 @@ test('each internal channel carries the bytes that released nodes understand', (
       return reply;
     };
     const clientId = await run(2, 'CLIENT ID');
-    await run(1, 'CLUSTER SLOTS', 'SUBSCRIBE __keyevent@0__:expired');
+    await run(1, 'CLIENT SETNAME cluster-mode', 'CLUSTER SLOTS', 'SUBSCRIBE __keyevent@0__:expired');
     await run(2, 'CONFIG SET notify-keyspace-events Ex', 'PUBLISH nobody hello');
     await run(
       1,

@@ -84,3 +84,25 @@ test('a node that has restarted gets messages for its new subscribers', () =>
     await counted.connect(restarted).call('SUBSCRIBE news');
     assert.equal(await counted.connect().call('PUBLISH news again'), 1);
   }));
+
+test('a script that uses the reply of PUBLISH counts the subscribers of all nodes, and one that does not waits for none', () =>
+  withCountedCluster({ nodes: 3, roundTripMs: 20 }, async (counted) => {
+    const requests = ['SUBSCRIBE news', 'SUBSCRIBE news', 'PSUBSCRIBE n*'];
+    const subscribers = counted.cluster.nodes.map((node) => counted.connect(node));
+    for (const [index, subscriber] of subscribers.entries()) await subscriber.call(requests[index] ?? '');
+    const pushes = subscribers.map(collectPushes);
+    const client = counted.connect();
+    const run = (body: string): Promise<unknown> =>
+      client.call(`EVAL "redis.call('INCR', KEYS[1]) ${body}" 1 count`);
+    assert.equal(await run("return redis.call('PUBLISH', 'news', 1)"), 3);
+    assert.deepEqual(
+      await run("return {redis.call('PUBLISH', 'other', 1) + 0, redis.call('SPUBLISH', 'news', 1)}"),
+      [0, 0],
+    );
+    assert.equal(await counted.countRoundTrips(() => run("redis.call('PUBLISH', 'news', 2)")), 1);
+    assert.equal(await client.call('GET count'), '3');
+    assert.deepEqual(
+      pushes.map(({ length }) => length),
+      [2, 2, 2],
+    );
+  }));

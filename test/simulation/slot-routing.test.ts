@@ -13,6 +13,7 @@ const config = { partitioner: 'redis-slots', groups: ['{}'] } as const;
 
 /** Fetches `CLUSTER SLOTS`, checks that it has no gaps, and returns a function that finds a key's node in it. */
 async function fetchTopology(client: SimulatedRedisClient): Promise<(key: string) => string> {
+  await client.call('CLIENT SETNAME cluster-mode');
   const ranges = (await client.call('CLUSTER SLOTS')) as [number, number, [string]][];
   const nodes = ranges.flatMap(([from, to, [host]], index) => {
     assert.equal(from, (ranges[index - 1]?.[1] ?? -1) + 1);

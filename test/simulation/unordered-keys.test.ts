@@ -31,7 +31,7 @@ async function overtakes(
   key: string,
 ): Promise<boolean> {
   await pipeline(client, ['DEL slow', `DEL ${key}`]);
-  const chain = Array.from({ length: 8 }, () => ['SET slow 0', 'INCR slow']).flat();
+  const chain = Array.from({ length: 8 }, () => ['SET slow 0', 'GET slow']).flat();
   const replies = pipeline(client, [...chain, 'SET slow done', ...limit(key)]);
   while ((await observer.call(`GET ${key}`)) === null);
   const isOvertaken = (await observer.call('GET slow')) !== 'done';
@@ -140,9 +140,9 @@ async function countIntents(
 }
 
 for (const [name, limit] of Object.entries(limiters)) {
-  test(`a web request with an unordered limiter by ${name} writes at most 0.01 intents [slow]`, async (context) => {
+  test(`a web request with unordered sessions and an unordered limiter by ${name} writes at most 0.01 intents [slow]`, async (context) => {
     const ordered = (await countIntents(context, limit, [])) / webRequestCount;
-    const unordered = (await countIntents(context, limit, unorderedPrefixes)) / webRequestCount;
+    const unordered = (await countIntents(context, limit, [...unorderedPrefixes, 'sess:'])) / webRequestCount;
     context.diagnostic(`${ordered} intents per request without the setting, ${unordered} with it`);
     assert.ok(ordered > 0.5);
     assert.ok(unordered <= 0.01);

@@ -8,7 +8,7 @@
 
 /** The first `queuePhaseCount` phases are queues. Workers exchange durations in this order, so add new phases at the end. */
 export const requestPhases = [
-  /** Behind earlier requests of the connection, or `CLIENT PAUSE`. */
+  /** Behind earlier requests of the connection. */
   'pipeline',
   /** Waiting for reply memory. */
   'memory',

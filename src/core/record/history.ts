@@ -207,7 +207,7 @@ export function valueTime(stored: VersionWithHistory): HlcTime {
 }
 
 /**
- * Marks the history of a tombstone that replaces no value, by stating the default of `valueWritten`. Rewrites preserve the mark, and only
+ * Marks the history of a tombstone of a key that has had no value, by stating the default of `valueWritten`. Rewrites preserve the mark, and only
  * `lastValueTime` notices it. An adopted delete stays unmarked, because the mere presence of the field matters beside `takeover`.
  */
 export function markRepeatedDelete(history: History, dot: Dot): History {
@@ -217,8 +217,8 @@ export function markRepeatedDelete(history: History, dot: Dot): History {
 /**
  * The timestamp of the key's last value, even if that has expired or was deleted; undefined if the version shows none.
  *
- * For a tombstone, this is the version that the delete replaced. A plain delete has no history, and a repeated delete hides the value.
- * The result is an upper bound, since replayed hints and earlier releases do not mark repeated deletes.
+ * For a tombstone, this is the version that the delete replaced. A plain delete has no history.
+ * The result is an upper bound, since the replaced version may be a tombstone too.
  */
 export function lastValueTime(
   stored: VersionWithHistory & { readonly tombstone: boolean },

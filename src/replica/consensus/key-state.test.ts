@@ -36,14 +36,16 @@ function runRound(newest: StoredRecord | undefined, nowMs: number, mutation: Mut
   return state.encode(key, dotAt(nowMs), format).record;
 }
 
-test('the delete of a deleted or expired key shows no value, and still supersedes earlier late writes', () => {
+test('the delete of a deleted or expired key does not hide its last value, and still supersedes earlier late writes', () => {
   const expiring = runRound(undefined, 10, { kind: 'put', value: name, expiresAtMs: 25 });
   const deleted = runRound(expiring, 20, { kind: 'delete' });
   assert.equal(lastValueTime(deleted)?.wallMs, 10);
+  const neverSet = runRound(runRound(undefined, 10, { kind: 'delete' }), 20, { kind: 'delete' });
+  assert.equal(lastValueTime(runRound(neverSet, 30, { kind: 'delete' })), undefined);
   for (const missing of [expiring, deleted]) {
     const repeated = runRound(missing, 30, { kind: 'delete' });
     for (const base of [repeated, runRound(repeated, 40, { kind: 'keep' })]) {
-      assert.equal(lastValueTime(base), undefined);
+      assert.equal(lastValueTime(base)?.wallMs, missing === deleted ? 20 : 10);
       for (const tombstone of [false, true]) {
         const isAdopted = (wallMs: number): boolean =>
           adoptLateWrite({ dot: dotAt(wallMs), tombstone }, { base, floorMs: 0, cutoffMs: 0 }) !== undefined;

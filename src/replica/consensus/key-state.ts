@@ -243,9 +243,14 @@ export class KeyState {
     return { record, pages: pages.length === 0 ? noPages : encodePages(pages, dot, format) };
   }
 
-  /** Whether the updates only delete a key that was deleted or expired already. */
+  /** Whether the updates only delete a key that shows no earlier value. Marking any other delete would hide that value from `WATCH`. */
   get #isRepeatedDelete(): boolean {
-    return this.#isChanged && !this.#hasHadValue && this.#base !== undefined;
+    return (
+      this.#isChanged &&
+      !this.#hasHadValue &&
+      this.#base !== undefined &&
+      lastValueTime(this.#base) === undefined
+    );
   }
 
   /** The shortcut for an update that sets no tagged field. */

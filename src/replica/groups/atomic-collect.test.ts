@@ -90,7 +90,7 @@ for (const [title, busyKeys, isUnderConsensus] of [
   ['several keys with constant plain writes are read by a round at last', keys.slice(0, 3), true],
 ] as const) {
   test(title, () =>
-    withSimCluster({}, async (harness) => {
+    withSimCluster({ nodes: 5 }, async (harness) => {
       const { node } = harness;
       delayMessages(harness.cluster, 25_000);
       let count = 0;
@@ -125,4 +125,20 @@ test('a wide read is not refused for waiting behind its own keys [slow]', () =>
     slowDown(1, 400);
     const wideKeys = Array.from({ length: 999 }, (_, index) => keyOf(index));
     assert.equal((await node(1).readSnapshot({ key: quietKey, keys: wideKeys })).kind, 'read');
+  }));
+
+test('a snapshot takes one round trip, unless this node has stored a new version meanwhile', () =>
+  withSimCluster({}, async (harness) => {
+    const { node, world } = harness;
+    const counters = keys.slice(0, 2);
+    for (const key of counters) await node(1).put({ key, value: bytes('1') });
+    for (const key of counters) await increment(node(2), [key]);
+    await world.sleep(2_000_000);
+    delayMessages(harness.cluster, 20_000);
+    assert.ok((await harness.timeMs(() => readNumbers(node(1), counters))) < 50);
+    // The update reaches n1 after its own read, and the peer after the peer's.
+    const reading = readNumbers(node(1), counters);
+    await world.sleep(10_000);
+    await increment(node(2), counters.slice(0, 1));
+    assert.deepEqual(await reading, [3, 2]);
   }));

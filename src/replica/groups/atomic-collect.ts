@@ -4,13 +4,16 @@
  * Records whose versions are equal in two passes were all current at every moment between the passes (the double collect of Afek et al.
  * 1993). Writers can starve such a read. So the records that keep changing, the *busy* records, are read atomically between two passes over
  * the others: one busy record by a majority read, several by a Paxos round that changes nothing (P3). Quiet records are never written.
+ *
+ * One pass is enough if all its reads share a moment (T8). A read that needs only whole transactions avoids the round (T9).
  */
 
 import { hasSameValueAs } from '../../core/record/history.ts';
 import { replicaLimits } from '../replica-limits.ts';
-import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
+import type { ReadOutcome, RequestOptions } from '../requests/api/request-outcomes.ts';
 import type { CurrentValue } from '../requests/api/update-request.ts';
 import type { RecordRequests } from './key-migration.ts';
+import { ReadAtomicCut } from './read-atomic-cut.ts';
 
 export type UnavailableOutcome = Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
 type SuccessfulRead = Exclude<ReadOutcome, UnavailableOutcome>;
@@ -29,6 +32,9 @@ export interface CollectOptions {
   readonly records: Pick<RecordRequests, 'wallNow' | 'updateRecords'> & KeyIsolation;
   /** Reads one record. If the request may span several records, this function must read from a majority of the replicas. */
   readonly read: (record: Uint8Array) => Promise<ReadOutcome>;
+  /** Reads several records from a majority of their replicas, in as few messages as possible. */
+  readonly readMany: (records: readonly Uint8Array[]) => Promise<readonly ReadOutcome[]>;
+  readonly isolation: RequestOptions['isolation'];
   /** Yields to other requests between the batches of a large read. */
   readonly yieldToEventLoop: (() => Promise<void>) | undefined;
 }
@@ -41,6 +47,10 @@ const failuresBeforeFullRound = 5;
 const failuresBeforePerKey = 8;
 /** A round puts its keys under consensus. So it takes keys with plain writes only once this share of the timeout has passed. */
 const plainKeyTimeoutShare = 0.2;
+/** If more records than this change between two passes, another pass is unlikely to find them quiet. */
+const changesWorthAnotherPassMax = 4;
+/** A read atomic cut is found in a few passes, unless large transactions keep overlapping. A round then reads their records. */
+const cutPassesMax = 6;
 
 const keptChangingOutcome: UnavailableOutcome = {
   kind: 'unavailable',
@@ -68,16 +78,21 @@ export async function collectAtomically(
   const all = keys.map((key): TrackedRecord => ({ key, read: undefined, hasChanged: false }));
   const firstFailure = await readPass(all, options);
   if (firstFailure !== undefined) return firstFailure;
-  if (all.length === 1) return all.flatMap(({ read }) => read ?? []);
-  let busy: readonly TrackedRecord[] = [];
+  if (all.length === 1) return listReads(all);
+  if (shareMoment(all)) return listReads(all);
+  const isReadAtomic = options.isolation === 'read atomic';
+  const cut = isReadAtomic ? await findCut(all, options, deadlineMs) : undefined;
+  if (cut !== undefined) return cut;
+  let busy: readonly TrackedRecord[] = isReadAtomic ? all.filter(hasHadTransaction) : [];
   for (let failureCount = 1; ; failureCount++) {
     const busyStates = await readAtomically(busy, options);
     const quiet = all.filter((record) => !busyStates.has(record));
     const failure = await readPass(quiet, options);
     if (failure !== undefined) return failure;
-    const isIgnored = (key: Uint8Array): boolean =>
-      failureCount > failuresBeforePerKey && records.isIsolatedPerKey?.(key) === true;
-    const changed = quiet.filter(({ key, hasChanged }) => hasChanged && !isIgnored(key));
+    const isIgnored = (record: TrackedRecord): boolean =>
+      (isReadAtomic && !hasHadTransaction(record)) ||
+      (failureCount > failuresBeforePerKey && records.isIsolatedPerKey?.(record.key) === true);
+    const changed = quiet.filter((record) => record.hasChanged && !isIgnored(record));
     if (changed.length === 0) return all.flatMap((record) => busyStates.get(record) ?? record.read ?? []);
     const nowMs = records.wallNow();
     if (nowMs >= deadlineMs) return keptChangingOutcome;
@@ -87,6 +102,35 @@ export async function collectAtomically(
     const candidates = chooseRoundRecords({ all, busy, failureCount, takesPlainKeys });
     busy = candidates.filter(({ key }) => records.isIsolatedPerKey?.(key) !== true);
   }
+}
+
+function listReads(tracked: readonly TrackedRecord[]): readonly SuccessfulRead[] {
+  return tracked.flatMap(({ read }) => read ?? []);
+}
+
+function shareMoment(tracked: readonly TrackedRecord[]): boolean {
+  const moment = tracked[0]?.read?.moment;
+  return moment !== undefined && tracked.every(({ read }) => read?.moment === moment);
+}
+
+/** Prefers a snapshot, and settles for whole transactions if the records keep changing. Resolves to undefined if it finds neither. */
+async function findCut(
+  all: readonly TrackedRecord[],
+  options: CollectOptions,
+  deadlineMs: number,
+): Promise<readonly SuccessfulRead[] | UnavailableOutcome | undefined> {
+  const firstPass = listReads(all);
+  let cut: ReadAtomicCut<SuccessfulRead> | undefined;
+  for (let passCount = 2; passCount <= cutPassesMax && options.records.wallNow() < deadlineMs; passCount++) {
+    const failure = await readPass(all, options);
+    if (failure !== undefined) return failure;
+    const changedCount = all.filter(({ hasChanged }) => hasChanged).length;
+    if (changedCount === 0 || shareMoment(all)) return listReads(all);
+    cut ??= new ReadAtomicCut(firstPass, ({ record }) => record);
+    const reads = cut.add(listReads(all));
+    if (reads !== undefined && (passCount > 2 || changedCount > changesWorthAnotherPassMax)) return reads;
+  }
+  return undefined;
 }
 
 function chooseRoundRecords(progress: {
@@ -103,6 +147,10 @@ function chooseRoundRecords(progress: {
     chosen.length > 1 &&
     all.length <= replicaLimits.recordsPerTransaction;
   return isFullRound ? [...new Set([...chosen, ...all.filter(isUnderConsensus)])] : chosen;
+}
+
+function hasHadTransaction({ read }: TrackedRecord): boolean {
+  return read?.record?.history?.lastTransaction !== undefined;
 }
 
 function isUnderConsensus({ read }: TrackedRecord): boolean {
@@ -137,20 +185,15 @@ async function readAtomically(
 /** Reads each record once, and compares it with its previous read. Resolves to the first failure, if any. */
 async function readPass(
   tracked: readonly TrackedRecord[],
-  { read, yieldToEventLoop }: CollectOptions,
+  { read, readMany, yieldToEventLoop }: CollectOptions,
 ): Promise<UnavailableOutcome | undefined> {
-  const readOne = async (record: TrackedRecord): Promise<UnavailableOutcome | undefined> => {
-    const outcome = await read(record.key);
-    if (outcome.kind === 'unavailable') return outcome;
-    record.hasChanged = record.read !== undefined && !hasSameValue(record.read, outcome);
-    record.read = outcome;
-    return undefined;
-  };
   for (let start = 0; start < tracked.length; start += replicaLimits.snapshotBatchRecords) {
     if (start > 0) await yieldToEventLoop?.();
     let batch = tracked.slice(start, start + replicaLimits.snapshotBatchRecords);
     while (batch.length > 0) {
-      const failures = await Promise.all(batch.map(readOne));
+      const keys = batch.map(({ key }) => key);
+      const outcomes = await (keys.length === 1 ? Promise.all(keys.map(read)) : readMany(keys));
+      const failures = batch.map((record, index) => track(record, outcomes[index]));
       // A read may time out in the admission queue behind the others of its batch. It is repeated for as long as some of them succeed.
       const hasProgress = failures.includes(undefined);
       const failure = failures.find((item) => item && !(hasProgress && item.code === 'OVERLOADED'));
@@ -158,6 +201,14 @@ async function readPass(
       batch = batch.filter((_, index) => failures[index] !== undefined);
     }
   }
+  return undefined;
+}
+
+/** Notes the outcome of a read, and returns it if it is a failure. */
+function track(record: TrackedRecord, outcome: ReadOutcome | undefined): UnavailableOutcome | undefined {
+  if (outcome === undefined || outcome.kind === 'unavailable') return outcome;
+  record.hasChanged = record.read !== undefined && !hasSameValue(record.read, outcome);
+  record.read = outcome;
   return undefined;
 }
 

@@ -5,6 +5,7 @@
  * has sent a channel filter (a bitmap of its subscribed channels) that excludes the channel. The peer updates that filter before it
  * confirms a subscription (filter-updates.ts). Messages are never stored or resent, so delivery is at most once. Messages published on the
  * same node are delivered in order. While a node is disconnected, its subscribers miss the messages published on other nodes.
+ * The first messages after a start wait until the node has reached every peer, or could take the others for down.
  *
  * Pub/sub involves no keys, so its RPCs are not tied to a placement epoch, and it keeps working during membership changes.
  *
@@ -51,6 +52,8 @@ export interface MessagesApi {
   publish(message: ChannelMessage, recipients?: ReadonlySet<string>): Promise<number>;
   /** The number of subscriptions on this node that match a message. Throws the same errors as `publish`. */
   countLocalReceivers(message: ChannelMessage): number;
+  /** False if the filters of all peers exclude a channel. */
+  mayHaveRemoteReceivers(channel: Uint8Array): boolean;
   /** Adds a subscription. Throws `KEY_TOO_LARGE` if the channel name or pattern is too long. */
   subscribe(kind: ListenerKind, name: Uint8Array, subscriber: Subscriber): void;
   /**
@@ -62,7 +65,7 @@ export interface MessagesApi {
   /** How many channels or patterns have subscribers at this node. */
   count(kind: SubscriptionKind): number;
   /** Counts the subscribers at all nodes. */
-  readonly subscriberCounter: Pick<SubscriberCounter, 'count'>;
+  readonly subscriberCounter: Pick<SubscriberCounter, 'count' | 'countRemoteReceivers'>;
   /** Key change notifications from all nodes. */
   readonly keyNotifications: KeyNotifications;
 }
@@ -98,6 +101,10 @@ interface OutboundStream {
 /** The internal channel on which a node sends its filter. Earlier releases ignore this channel, and send no filter. */
 const filterChannel = new TextEncoder().encode('channel-filter');
 
+const contactPollMs = 10;
+/** A live peer may be backing off from its attempts to reconnect, so the first contact can take longer than a heartbeat. */
+const contactWaitFactor = 2;
+
 /** The state that restores the order of the messages from one incarnation of a peer. */
 interface InboundStream {
   readonly incarnation: number;
@@ -118,6 +125,9 @@ export class MessageExchange implements MessagesApi {
   readonly #confirmMsMax: number;
   /** The filter updates in flight. New subscriptions are confirmed only after these finish. */
   readonly #pendingFilterUpdates = new Set<Promise<void>>();
+  readonly #hasReachedPeers: () => boolean;
+  /** Each function publishes a message that waits for the first contact with the peers. Undefined after that contact. */
+  #heldMessages: (() => void)[] | undefined = [];
   readonly #rpc: RemoteCalls;
   readonly #subscriptions = new Subscriptions();
   readonly #outboundStreams = new Map<NodeId, OutboundStream>();
@@ -144,7 +154,10 @@ export class MessageExchange implements MessagesApi {
     readonly wasPaused: () => boolean;
     /** How long a new subscription waits for an unresponsive peer. After this time, the peer is considered down. */
     readonly confirmMsMax: number;
+    /** Whether every other member has sent a heartbeat, and so is among `peers`. */
+    readonly hasReachedPeers?: () => boolean;
   }) {
+    this.#hasReachedPeers = options.hasReachedPeers ?? (() => true);
     this.#serialStart = options.serialStart ?? 0;
     this.#wasPaused = options.wasPaused;
     this.#confirmMsMax = options.confirmMsMax;
@@ -163,7 +176,31 @@ export class MessageExchange implements MessagesApi {
 
   publish(message: ChannelMessage, recipients?: ReadonlySet<string>): Promise<number> {
     this.#validate(message);
-    if (message.isInternal !== true) this.#observer.count('messages.published');
+    if (message.isInternal === true) return this.#publishNow(message, recipients);
+    this.#observer.count('messages.published');
+    if (this.#heldMessages?.length === 0)
+      this.#releaseOnContact(this.#clock.monotonicNow() + contactWaitFactor * this.#confirmMsMax);
+    const held = this.#heldMessages;
+    if (held === undefined) return this.#publishNow(message, recipients);
+    const copy = {
+      ...message,
+      channel: new Uint8Array(message.channel),
+      content: new Uint8Array(message.content),
+    };
+    return new Promise((resolve) => held.push(() => resolve(this.#publishNow(copy, recipients))));
+  }
+
+  #releaseOnContact(deadlineMs: number): void {
+    if (!this.#hasReachedPeers() && this.#clock.monotonicNow() < deadlineMs) {
+      this.#clock.startTimer(contactPollMs, () => this.#releaseOnContact(deadlineMs));
+      return;
+    }
+    const held = this.#heldMessages ?? [];
+    this.#heldMessages = undefined;
+    for (const publish of held) publish();
+  }
+
+  #publishNow(message: ChannelMessage, recipients: ReadonlySet<string> | undefined): Promise<number> {
     return new Promise((resolve) => {
       let deliveryCount = this.#deliver(message);
       let pendingCount = 1;
@@ -199,6 +236,15 @@ export class MessageExchange implements MessagesApi {
   countLocalReceivers(message: ChannelMessage): number {
     this.#validate(message);
     return this.#subscriptions.findReceivers(message).length;
+  }
+
+  mayHaveRemoteReceivers(channel: Uint8Array): boolean {
+    return this.#peers().some(({ id, isUp }) => {
+      const filter = this.#outboundStreams.get(id)?.filter;
+      return (
+        isUp && (filter === undefined || this.#wasPaused() || hasFilterBit(filter.bits, channelBit(channel)))
+      );
+    });
   }
 
   #validate({ channel, content }: ChannelMessage): void {

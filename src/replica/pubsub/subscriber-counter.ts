@@ -2,7 +2,12 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { matchesGlob } from '../../core/keys/glob.ts';
-import type { SubscriptionsReply, SubscriptionsRequest } from '../../protocol/pubsub-messages.ts';
+import { keyBytes, keyToString } from '../../core/record/key-bytes.ts';
+import type {
+  ChannelMessage,
+  SubscriptionsReply,
+  SubscriptionsRequest,
+} from '../../protocol/pubsub-messages.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { RemoteCalls } from '../peers/rpc/remote-calls.ts';
 import type { Subscriptions } from './subscriptions.ts';
@@ -43,6 +48,21 @@ export class SubscriberCounter {
       }),
     );
     return sumCounts([...(isQueried(this.#id) ? [this.countLocal(request)] : []), ...peerReplies.flat()]);
+  }
+
+  /** The number of subscriptions on other nodes that a message would reach. */
+  async countRemoteReceivers({
+    channel,
+    isSharded,
+  }: Pick<ChannelMessage, 'channel' | 'isSharded'>): Promise<number> {
+    const at = this.#peers().map(({ id }) => id);
+    const name = keyToString(keyBytes(channel));
+    const [counts, patterns] = await Promise.all([
+      this.count({ of: isSharded ? 'shards' : 'channels', names: [name], at }),
+      isSharded ? [] : this.count({ of: 'patterns', at }),
+    ]);
+    const matches = [...patterns].filter(([pattern]) => matchesGlob(latin1ToBytes(pattern), channel));
+    return matches.reduce((sum, [, count]) => sum + count, counts.get(name) ?? 0);
   }
 
   /** Returns the subscriber counts on this node alone. */

@@ -37,6 +37,14 @@ for (const [earlier, later, mayOvertake] of [
   ['one-key script', 'command', true],
   ['waking write', 'command', true],
   ['publish', 'transaction', true],
+  ['set', 'set', true],
+  ['update', 'update', true],
+  ['update', 'set', false],
+  ['set', 'update', false],
+  ['update', 'delete', false],
+  ['delete', 'delete', false],
+  ['waking write', 'set', false],
+  ['one-key script', 'update', false],
   ['command', 'one-key script', false],
   ['one-key script', 'one-key script', false],
   ['command', 'waking write', false],
@@ -56,10 +64,21 @@ for (const [earlier, later, mayOvertake] of [
   });
 }
 
+test('a simple write may overtake only from behind four unfinished writes', () => {
+  const overtakes = (count: number): string =>
+    check([
+      ...Array.from({ length: count }, (_, index) => send('update', write(`a${index}`))),
+      send('set', write('b')),
+      other(10, read('b', count + 1), read('a0', absent)),
+    ]);
+  assert.match(overtakes(3), cycle);
+  assert.equal(overtakes(4), '');
+});
+
 test('only a request on one unordered key may overtake a write of another key, in any database', () => {
   const overtakes = (kind: RequestKind, key: string, ...more: KeyAccess[]): string =>
     check([command(write('a')), send(kind, write(key), ...more), other(10, read(key, 2), read('a', absent))]);
-  for (const kind of ['one-key script', 'waking write', 'transaction'] as const)
+  for (const kind of ['one-key script', 'waking write', 'transaction', 'delete'] as const)
     for (const key of ['rl:b', '@db1/rl:b']) assert.equal(overtakes(kind, key), '');
   for (const kind of ['function', 'multi-key script'] as const) assert.match(overtakes(kind, 'rl:b'), cycle);
   for (const kind of ['transaction', 'multi-key command'] as const)
@@ -144,10 +163,10 @@ test('a write takes effect once if it is acknowledged, never if it is refused, a
   assert.match(check([command({ ...write('a'), length: 2 })], { a: [1] }), /its reply was 2/);
 });
 
-test('a transaction is atomic, but MSET is not', () => {
+test('a transaction is atomic, and so is MSET', () => {
   const half = other(10, read('a', 1), read('b', absent));
   assert.match(check([send('transaction', write('a'), write('b')), half]), cycle);
-  assert.equal(check([send('multi-key command', write('a'), write('b')), half]), '');
+  assert.match(check([send('multi-key command', write('a'), write('b')), half]), cycle);
 });
 
 test('MGET must not read before the lock is taken, but GET may', () => {

@@ -14,12 +14,13 @@ import {
   type KeyAccess,
   type PipelinedRequest,
   type PipelineHistory,
+  type RequestKind,
   type WriteOrder,
 } from '../clients/pipelines/pipeline-history.ts';
 import { PrecedenceGraph } from './precedence-graph.ts';
 import { groupBy, groupByKey, type Violation } from './violation.ts';
 
-/** What takes effect at one instant: a request, or one key of a multi-key command. */
+/** What takes effect at one instant: a request, or one key of an `MGET`. */
 interface Effect {
   readonly request: PipelinedRequest;
   readonly accesses: readonly KeyAccess[];
@@ -32,6 +33,10 @@ interface EffectAccess extends KeyAccess {
 
 /** A number is an instant, in microseconds. */
 type Graph = PrecedenceGraph<Effect | number>;
+
+/** A simple write behind more unfinished writes than this may be released from its order. */
+const precedingWritesMax = 3;
+const simpleWriteKinds: ReadonlySet<RequestKind> = new Set(['set', 'update', 'delete']);
 
 const guarantee = 'connections-keep-their-order';
 
@@ -56,7 +61,7 @@ export function checkConnectionOrder({
   });
   if (violations.length > 0) return violations;
   addRealTime(graph, effects);
-  addPipelineRules(graph, effects);
+  addPipelineRules(graph, effects, requests);
   const lines = graph
     .findCycle()
     .flatMap(({ before, reason }) =>
@@ -85,6 +90,13 @@ function mustFollow(earlier: PipelinedRequest, later: PipelinedRequest): boolean
   );
 }
 
+/** The rule for simple writes. Two `SET`s, or two updates, only start in order. */
+function mustFollowWrite(earlier: PipelinedRequest, later: PipelinedRequest): boolean {
+  if (!simpleWriteKinds.has(later.kind) || !isWrite(earlier)) return false;
+  if (earlier.kind === 'waking write' || earlier.kind === 'one-key script') return true;
+  return simpleWriteKinds.has(earlier.kind) && (earlier.kind !== later.kind || later.kind === 'delete');
+}
+
 /** The rules of `redisUnordered`: returns the single-key commands as which a request on unordered keys counts, or else the request. */
 function relaxOrder(request: PipelinedRequest, prefixes: readonly string[]): PipelinedRequest[] {
   const { kind, accesses } = request;
@@ -94,7 +106,11 @@ function relaxOrder(request: PipelinedRequest, prefixes: readonly string[]): Pip
   if (first === undefined || !isUnordered(first)) return [request];
   if (kind === 'multi-key command' && !isWrite(request) && others.every(isUnordered))
     return accesses.map((access) => ({ ...request, kind: 'command', accesses: [access] }));
-  if (kind === 'waking write' || (kind === 'transaction' && others.every(({ key }) => key === first.key)))
+  if (
+    kind === 'waking write' ||
+    simpleWriteKinds.has(kind) ||
+    (kind === 'transaction' && others.every(({ key }) => key === first.key))
+  )
     return [{ ...request, kind: 'command' }];
   if (kind !== 'one-key script') return [request];
   // A script's first access is to its declared key. Its messages lose their order too.
@@ -122,18 +138,32 @@ function isAcknowledged({ request }: Pick<Effect, 'request'>): boolean {
 
 function splitIntoEffects(request: PipelinedRequest): Effect[] {
   const { kind, accesses } = request;
-  return kind === 'multi-key command'
+  return kind === 'multi-key command' && !isWrite(request)
     ? accesses.map((access) => ({ request, accesses: [access] }))
     : [{ request, accesses }];
 }
 
-function addPipelineRules(graph: Graph, effects: readonly Effect[]): void {
+function addPipelineRules(
+  graph: Graph,
+  effects: readonly Effect[],
+  requests: readonly PipelinedRequest[],
+): void {
+  const requestsByConnection = groupBy(requests, ({ connection }) => connection);
+  const isNearFront = ({ id, connection, startMicros }: PipelinedRequest): boolean => {
+    const isAhead = (other: PipelinedRequest): boolean =>
+      other.id < id && other.endMicros > startMicros && (isWrite(other) || other.kind !== 'command');
+    return (requestsByConnection.get(connection)?.filter(isAhead).length ?? 0) <= precedingWritesMax;
+  };
   for (const ofConnection of groupBy(effects, ({ request }) => request.connection).values()) {
     for (const earlier of ofConnection.filter(isAcknowledged)) {
       const { id, endMicros } = earlier.request;
       for (const later of ofConnection) {
         const isPipelined = later.request.id > id && later.request.startMicros < endMicros;
-        if (isPipelined && mustFollow(earlier.request, later.request))
+        if (!isPipelined) continue;
+        if (
+          mustFollow(earlier.request, later.request) ||
+          (mustFollowWrite(earlier.request, later.request) && isNearFront(later.request))
+        )
           graph.add(earlier, 'was pipelined before', later);
       }
     }

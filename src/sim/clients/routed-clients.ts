@@ -114,6 +114,7 @@ export class RoutedClients {
 
   async #callOnce(node: SimNode, command: RedisCommand): Promise<unknown> {
     const client = this.#redis.connect(node);
+    if (command[0] === 'CLUSTER') void client?.call(['CLIENT', 'SETNAME', 'cluster-mode']);
     const reply = await client?.call(command);
     client?.close();
     return reply;

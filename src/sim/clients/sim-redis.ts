@@ -32,6 +32,7 @@ export interface SimRedisOptions {
   readonly isMemoryScarce?: boolean | undefined;
   /** The setting `redisUnordered`. */
   readonly unorderedPrefixes?: readonly string[];
+  readonly isClusterModeDefault?: boolean;
   readonly limits?: Partial<RedisLimits>;
 }
 
@@ -140,6 +141,7 @@ export class SimRedis {
         valueBytesMax,
         limits: { ...computeRedisLimits(valueBytesMax, memory), ...limits },
         unorderedPrefixes,
+        isClusterModeDefault: this.#options.isClusterModeDefault === true,
         replyBudget,
         argumentBudget,
         get members() {

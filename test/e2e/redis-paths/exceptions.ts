@@ -34,10 +34,9 @@ export const exceptions: readonly Exception[] = [
     reply: /^-EXECABORT /,
   },
   {
-    ...documented('Concurrent `UNLINK`s may each count the same key'),
-    calls: /^UNLINK (?!@missing)/,
-    modes: /concurrent/,
-    reply: /^:1$/,
+    ...documented('the store records no reads'),
+    calls: /^OBJECT IDLETIME @a/,
+    reply: /^-ERR idle time not tracked/,
   },
   { ...documented('add in decimal'), calls: /^INCRBYFLOAT @(?:e|missing)/, reply: /^\$6 1000\.1$/ },
   {
@@ -112,7 +111,7 @@ export const exceptions: readonly Exception[] = [
   },
   {
     kind: 'timed',
-    calls: /^(?:TIME|LASTSAVE|OBJECT IDLETIME)/,
+    calls: /^(?:TIME|LASTSAVE)/,
     mask: (reply) => reply.replaceAll(/(?<!\*)\d+/g, '?'),
   },
   {

@@ -46,6 +46,10 @@ const contentScript = `
 const wrongTypesScript = `
   for _, key in ipairs(KEYS) do redis.call(key:find('wrongList') and 'RPUSH' or 'SET', key, 'x') end`;
 
+/** A transaction refuses these after a write (src/frontends/redis/refusals.test.ts). Later lines need their effect, so they run alone. */
+const refusedInMulti =
+  /^(?:KEYS|SCAN|RANDOMKEY|DBSIZE|SLOWLOG RESET|CONFIG RESETSTAT|SCRIPT FLUSH|FUNCTION (?:LOAD|DELETE|FLUSH))\b/;
+
 /** Returns the exchanges of each scenario. */
 export async function recordTranscript(path: Path): Promise<readonly (readonly Exchange[])[]> {
   const transcript: Exchange[][] = [];
@@ -81,7 +85,9 @@ export async function recordTranscript(path: Path): Promise<readonly (readonly E
         wrongTypesScript,
         names.filter((name) => name.startsWith('@wrong')),
       );
-      for (const line of lines) exchanges.push(await run(line, path.mode));
+      const isMulti = path.mode.name.includes('MULTI');
+      for (const line of lines)
+        exchanges.push(await run(line, isMulti && refusedInMulti.test(line) ? alone : path.mode));
       await runScript(
         'EVAL_RO',
         contentScript,

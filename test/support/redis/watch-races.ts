@@ -7,7 +7,7 @@ interface RaceClient {
   call(request: string): Promise<unknown>;
 }
 
-/** The watcher sees the key exist. `UNLINK` leaves no trace of a string that `SET` has written. */
+/** The watcher sees the key exist. */
 export const seenSteps: readonly string[] = [
   ...[
     'GET @',
@@ -45,6 +45,8 @@ export const seenSteps: readonly string[] = [
 /** The watcher does not see the key, but outside a key group its tombstone shows the change. */
 export const unseenSteps: readonly string[] = [
   'SET @ 1 | DEL @',
+  'SET @ 1 | UNLINK @',
+  'SET @ 1 | DEL @ | DEL @ | DEL @',
   'HSET @ f 1 | HDEL @ f',
   'INCR @ | UNLINK @',
   'SET @ 1 | RENAME @ @2',
@@ -66,7 +68,6 @@ export const harmlessSteps: readonly string[] = [
   'DEL @ | DEL @ | COPY @ @2 | COPY @ @2',
   'SUNIONSTORE @ @2 | SUNIONSTORE @ @2',
   'MULTI | DEL @ | SET @2 1 | EXEC | MULTI | DEL @ | SET @2 2 | EXEC',
-  'SET @ 1 | DEL @ | >WATCH @ | DEL @ | DEL @',
   'UNLINK @ | UNLINK @',
   'SET @ 1 XX | EXPIRE @ 10 | HDEL @ f | LPOP @',
   'MULTI | GET @ | SET @2 1 | EXEC | MULTI | GET @ | SET @2 2 | EXEC',

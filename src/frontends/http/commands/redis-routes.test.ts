@@ -135,6 +135,14 @@ test("a user's token is accepted in the header or in the query", async (t) => {
   ]);
 });
 
+test('a response format other than JSON is refused', async (t) => {
+  const { ask } = await startFrontend(t);
+  const setAs = (format: string) =>
+    ask('POST', '/incr/a', undefined, { 'Upstash-Response-Format': format });
+  assert.match(JSON.stringify(await setAs('resp2')), /^\[400,.*Upstash-Response-Format/);
+  assert.deepEqual(await setAs('json'), [200, { result: 1 }]);
+});
+
 test('pub/sub messages are lines of comma-separated elements', async (t) => {
   const { http, ask } = await startFrontend(t);
   const client = await http.connect();
@@ -143,7 +151,9 @@ test('pub/sub messages are lines of comma-separated elements', async (t) => {
   client.send(buildRequest('GET', '/redis/psubscribe/n*'));
   await until(() => heard.includes('data: psubscribe,n*,1\n\n'));
   assert.deepEqual(await ask('GET', '/publish/news/a%0Ab'), [200, { result: 1 }]);
-  await until(() => heard.includes('data: pmessage,n*,news,a\ndata: b\n\n'));
+  await until(() => heard.includes('data: pmessage,n*,news,"a\\nb"\n\n'));
+  await ask('GET', `/publish/news/${encodeURIComponent('{\r\n"a": 1\n}')}`);
+  await until(() => heard.includes('data: pmessage,n*,news,{ "a": 1 }\n\n'));
   client.close();
 });
 

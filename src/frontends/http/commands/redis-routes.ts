@@ -71,6 +71,7 @@ export function redisRoutes(
       refuseIgnoredParameters('POST /redis', query, [clusterParameters(node, { isWrite })]);
     }
     const { user, remoteAddress: address, requestHeaders, reservation } = exchange;
+    checkResponseFormat(requestHeaders['upstash-response-format']);
     const replies = await redis.run({
       calls,
       isTransaction: false,
@@ -136,6 +137,13 @@ interface PathRequest {
   readonly query: string;
   readonly body: Uint8Array | undefined;
   readonly exchange: ClientReply;
+}
+
+function checkResponseFormat(format: string | readonly string[] | undefined): void {
+  if (format === undefined || String(format).toLowerCase() === 'json') return;
+  throw badRequest(
+    'Upstash-Response-Format: only json is supported. For binary values, send Upstash-Encoding: base64',
+  );
 }
 
 function requireArray(body: unknown): readonly unknown[] {
@@ -253,14 +261,27 @@ const encodeMessageEvent: StreamFormat['encodeEvent'] = ({ channel, content }, p
     ? encodeEvent('message', channel, content)
     : encodeEvent('pmessage', pattern, channel, content);
 
-/**
- * Encodes a server-sent event, prefixing each line with `data: `. The text is processed in chunks, since a message can have millions of
- * lines.
- */
+/** Encodes a server-sent event in one line, because `@upstash/redis` takes each line for a message. */
 function encodeEvent(...args: readonly (string | Uint8Array)[]): Buffer {
-  const text = args.map((arg) => Buffer.from(arg).toString()).join(',');
-  const chunks = [Buffer.from('data: ')];
-  for (const [chunk] of text.matchAll(/[^]{1,16384}(?:(?<=\r)\n)?/gu))
-    chunks.push(Buffer.from(chunk.replaceAll(/\r\n?|\n/g, '\ndata: ')));
-  return Buffer.concat([...chunks, Buffer.from('\n\n')]);
+  return Buffer.from(`data: ${args.map((arg) => toOneLine(Buffer.from(arg).toString())).join(',')}\n\n`);
+}
+
+/** `@upstash/redis` accepts no longer line, and parsing more could exhaust the heap. */
+const parsedLengthMax = 1024 * 1024;
+
+/** The client parses a message as JSON if it can. So JSON only loses its line breaks, and other text becomes a JSON string. */
+function toOneLine(text: string): string {
+  if (!/[\r\n]/.test(text)) return text;
+  return text.length <= parsedLengthMax && isJson(text)
+    ? text.replaceAll(/[\r\n]+/g, ' ')
+    : JSON.stringify(text);
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
 }

@@ -29,7 +29,7 @@ export const connectionRemedies = {
     `Send ${command} on a connection of its own. Two connections have no common order, so a dependent command must await the reply.`,
   splitByKey: (command: string): string =>
     `Replace ${command} with one ${command === 'MSET' ? 'SET' : command} per key, in a pipeline. ` +
-    'These are not atomic even within a key group, and keep no order with commands on other keys.',
+    'These are not atomic, and do not hold up reads of other keys.',
   unwrapReads: (): string =>
     'Send the reads without MULTI, in a pipeline. They then see no common snapshot, and keep no order with commands on other keys.',
   shedLoad:

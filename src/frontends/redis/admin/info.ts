@@ -35,20 +35,13 @@ export async function formatInfo(session: Session, requestedSections: readonly s
   const keyspace = isRequested('keyspace')
     ? await buildKeyspaceSection(session, requestedSections.includes('keyspace') ? 'count' : 'estimate')
     : [];
-  const isCluster =
-    isInClusterMode(session) ||
-    (requestedSections.length === 0 && session.server.clusterClients.isProbingWithInfo(session));
-  const clusterSection = [['cluster_enabled', Number(isCluster)]] as const;
+  const clusterSection = [['cluster_enabled', Number(session.isInClusterMode)]] as const;
   const sections = Object.entries({ ...buildSections(session), Cluster: clusterSection, Keyspace: keyspace })
     .filter(([name]) => isRequested(name.toLowerCase()))
     .map(
       ([name, fields]) => `# ${name}\r\n${fields.map(([field, value]) => `${field}:${value}\r\n`).join('')}`,
     );
   return sections.join('\r\n');
-}
-
-export function isInClusterMode(session: Session): boolean {
-  return session.server.clusterClients.isClusterMode(session);
 }
 
 /**
@@ -63,7 +56,7 @@ async function buildKeyspaceSection(session: Session, method: 'count' | 'estimat
     session.isPermitted((user) => user.mayRead(storedKey));
   // `INFO` must reply even if the store can't be read.
   const sample = await session.server.keySampler
-    .estimate(session.server.clusterClients.mergesReplies(session) ? 'share' : 'cluster', isVisible)
+    .estimate(session.mergesReplies ? 'share' : 'cluster', isVisible)
     .catch(() => undefined);
   return [
     ...[...(clusterCounts ?? sample ?? [])]
@@ -96,7 +89,7 @@ function buildSections(session: Session): Readonly<Record<string, Section>> {
       ['redis_version', redisVersion],
       ['server_name', 'mini-dynamo'],
       ['mini_dynamo_version', server.version],
-      ['redis_mode', isInClusterMode(session) ? 'cluster' : 'standalone'],
+      ['redis_mode', session.isInClusterMode ? 'cluster' : 'standalone'],
       ['os', `${os.type()} ${os.release()} ${os.machine()}`],
       ['arch_bits', 64],
       ['process_id', process.pid],

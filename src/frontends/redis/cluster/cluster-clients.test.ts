@@ -1,4 +1,4 @@
-/** Cluster-mode clients and standalone clients with the same library and host, on a simulated cluster. */
+/** Cluster-mode clients and standalone clients on a simulated cluster. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -16,6 +16,7 @@ import {
   type SimHarness,
   type SimHarnessOptions,
 } from '../../../../test/support/replica/sim-harness.ts';
+import type { SimRedisOptions } from '../../../sim/clients/sim-redis.ts';
 import { slotOf } from '../../../core/ring/partitioner.ts';
 
 const keys = Array.from({ length: 60 }, (_, index) => `k${index}`).toSorted();
@@ -25,27 +26,26 @@ class Host {
   readonly harness: SimHarness;
   readonly #redis: SimulatedRedis;
 
-  constructor(harness: SimHarness) {
+  constructor(harness: SimHarness, options?: SimRedisOptions) {
     this.harness = harness;
-    this.#redis = new SimulatedRedis(harness.world);
+    this.#redis = new SimulatedRedis(harness.world, options);
   }
 
-  async connect(node: number, name = '', library = 'library'): Promise<Client> {
+  async connect(node: number, name = ''): Promise<Client> {
     const client = this.#redis.connect(this.harness.machine(node)) ?? assert.fail('the node serves');
-    client.session.libraryName = library;
     if (name !== '') await client.call(`CLIENT SETNAME ${name}`);
     return client;
   }
 
-  async connectThroughProxy(library: string, name = ''): Promise<Client> {
-    const client = await this.connect(1, name, library);
+  async connectThroughProxy(name = ''): Promise<Client> {
+    const client = await this.connect(1, name);
     client.session.isProxied = true;
     return client;
   }
 
   /** Fetches the map on a short-lived connection, and returns the node of each key. */
-  async fetchMap(name = '', node = 1): Promise<(key: string) => number> {
-    const client = await this.connect(node, name);
+  async fetchMap(node = 1): Promise<(key: string) => number> {
+    const client = await this.connect(node, 'cluster-mode');
     const ranges = (await client.call('CLUSTER SLOTS')) as [number, number, [string]][];
     client.close();
     await this.sleep(0.01);
@@ -53,11 +53,11 @@ class Host {
   }
 
   /** Connects as a cluster-mode client does: to every node of a new map. */
-  async connectCluster(name = ''): Promise<Client[]> {
-    const nodes = new Set(keys.map(await this.fetchMap(name)));
+  async connectCluster(): Promise<Client[]> {
+    const nodes = new Set(keys.map(await this.fetchMap()));
     return await this.connectEach(
       [...nodes].toSorted((left, right) => left - right),
-      name,
+      'cluster-mode',
     );
   }
 
@@ -74,7 +74,7 @@ class Host {
   /** Writes all keys, and returns those of which each subscriber is notified. */
   async write(subscribers: readonly Client[] = []): Promise<string[][]> {
     const pushes = subscribers.map(collectPushes);
-    const writer = await this.connect(1, '', 'writer');
+    const writer = await this.connect(1);
     await writer.call('CONFIG SET notify-keyspace-events E$');
     await Promise.all(keys.map((key) => writer.call(`SET ${key} 1`)));
     await this.sleep(0.5);
@@ -138,32 +138,19 @@ function assertEachHasAll(lists: readonly (readonly string[])[]): void {
 }
 
 for (const options of [{ nodes: 5 }, { partitioner: 'murmur3' }] as const) {
-  test(`a lone undeclared client sees every key and event once: ${JSON.stringify(options)} [slow]`, () =>
+  test(`a cluster-mode client sees every key and event once: ${JSON.stringify(options)} [slow]`, () =>
     withHost(options, async (host) => {
       const clients = await host.connectCluster();
-      await host.sleep(12);
-      await host.fetchMap();
       const listed: string[][] = [];
       for (const client of clients) listed.push(...(await list([client])));
       assertDivided(listed);
       assert.equal(await count(clients), keys.length);
       for (const [index, key] of (await callAll(clients, 'RANDOMKEY')).entries())
         assert.ok(listed[index]?.includes(String(key)));
-      assertEachHasAll(await list([await host.connect(1, '', '')]));
+      assertEachHasAll(await list([await host.connect(1)]));
       assertDivided(await host.write(await subscribe(clients)));
     }));
 }
-
-test('a lone undeclared client may open connections late, and may pool those that have routed keys', () =>
-  withHost({}, async (host) => {
-    const nodeOf = await host.fetchMap();
-    const first = await host.connect(1);
-    await host.sleep(12);
-    assertDivided(await list([first, ...(await host.connectEach([2, 3]))]));
-    const pooled = await host.connectEach([1, 2, 3]);
-    for (const key of keys) await pooled[nodeOf(key) - 1]?.call(`GET ${key}`);
-    assertDivided(await list(pooled));
-  }));
 
 /** Each change leaves nodes 1 and 2 running. */
 const changes: Readonly<Record<string, (host: Host) => Promise<unknown> | void>> = {
@@ -193,26 +180,18 @@ const changes: Readonly<Record<string, (host: Host) => Promise<unknown> | void>>
 };
 
 for (const [name, change] of Object.entries(changes)) {
-  test(`after a ${name}, an undeclared client gets all slots, and a declared one lists them for a minute [slow]`, () =>
+  test(`after a ${name}, a cluster-mode client lists all slots for a minute [slow]`, () =>
     withHost({ nodes: 4 }, async (host) => {
-      const old = (await host.connectCluster()).slice(0, 2);
-      const subscribers = await subscribe(await host.connectCluster());
-      assert.ok((await count(old)) < keys.length);
+      await host.connectCluster();
       await change(host);
       await host.sleep(3);
-      // Another process of the host fetches the new map.
-      assertEachHasAll(await list([...old, ...(await host.connectCluster()).slice(2)]));
-      assert.equal(await count(old), 2 * keys.length);
-      assertEachHasAll(await host.write(subscribers.slice(0, 2)));
-
-      const declared = await host.connectCluster('cluster-mode');
+      const declared = await host.connectCluster();
       assert.equal(await count(declared), keys.length);
-      assertDivided(await host.write(await subscribe(await host.connectCluster('cluster-mode'))));
+      assertDivided(await host.write(await subscribe(await host.connectCluster())));
       await host.sleep(40);
       assertEachHasAll(await list(declared.slice(0, 2)));
       await host.sleep(20);
       assertDivided(await list(declared));
-      assertEachHasAll(await list(old));
     }));
 }
 
@@ -221,17 +200,13 @@ test('the minute counts from a change, even if no client is connected then [slow
     await join(host.harness, 4);
     await apply(host.harness);
     await host.sleep(62);
-    assertDivided(await list(await host.connectCluster('cluster-mode')));
+    assertDivided(await list(await host.connectCluster()));
   }));
 
-for (const [name, pauseSeconds] of [
-  ['', 3],
-  ['cluster-mode', 3],
-  ['cluster-mode', 65],
-] as const) {
-  test(`a scan named "${name}" that resumes ${pauseSeconds} s after a change returns the keys that it has skipped`, () =>
+for (const pauseSeconds of [3, 65]) {
+  test(`a scan that resumes ${pauseSeconds} s after a change returns the keys that it has skipped`, () =>
     withHost({}, async (host) => {
-      const [, client = assert.fail()] = await host.connectCluster(name);
+      const [, client = assert.fail()] = await host.connectCluster();
       const found = await scan(async (page) => {
         if (page !== 2) return client;
         kill(host.harness.machine(3));
@@ -252,67 +227,31 @@ test('a pooled scan survives a restart of its node, and keeps all slots beyond t
     assertEachHasAll([[...new Set(found)]]);
   }));
 
-test('a client gets divided listings again once it has closed all its connections', () =>
-  withHost({}, async (host) => {
-    const clients = await host.connectCluster();
-    await changes['restart']?.(host);
-    for (const client of clients) client.close();
-    await host.sleep(11);
-    assertDivided(await list(await host.connectCluster()));
-  }));
-
-for (const [nodes, delaySeconds] of [
-  [[1, 2, 3], 0],
-  [[1, 2, 3], 12],
-  [[2], 12],
-  [[2, 3], 12],
-] as const) {
-  test(`standalone clients at nodes ${nodes.join()} list all keys ${delaySeconds} s after a cluster-mode client has started [slow]`, () =>
-    withHost({}, async (host) => {
-      const nodeOf = await host.fetchMap();
-      await (await host.connect(1)).call(`GET ${keys.find((key) => nodeOf(key) === 1)}`);
-      await host.sleep(delaySeconds);
-      const plain = await host.connectEach(nodes);
-      assertEachHasAll(await list(plain));
-      assert.equal(await count(plain), nodes.length * keys.length);
-    }));
-}
-
-test('one key that ignores the slot map makes all nodes list all slots, even after many keys that matched it [slow]', () =>
+test('a connection without a name is standalone, whatever it and the clients beside it do', () =>
   withHost({}, async (host) => {
     const nodeOf = await host.fetchMap();
-    const clients = await host.connectEach([1, 2, 3]);
-    assertDivided(await list(clients));
-    const plain = await host.connect(1);
-    for (const key of keys.toSorted((left, right) => nodeOf(left) - nodeOf(right)))
-      await plain.call(`GET ${key}`);
-    assertEachHasAll(await list([plain, ...clients]));
+    await subscribe(await host.connectCluster());
+    const plain = await host.connectEach([1, 2, 3]);
+    for (const key of keys) await plain[nodeOf(key) - 1]?.call(`GET ${key}`);
+    for (const name of ['SLOTS', 'SHARDS', 'NODES', 'INFO', 'REPLICAS n1'])
+      assert.match(
+        inspect(await plain[0]?.call(`CLUSTER ${name}`)),
+        /-ERR This instance has cluster support disabled.*cluster-mode/,
+      );
+    assert.match(String(await plain[0]?.call('INFO')), /redis_mode:standalone[^]*cluster_enabled:0/);
+    assertEachHasAll(await list(plain));
+    assert.equal(await count(plain), 3 * keys.length);
+    assertEachHasAll(await host.write(await subscribe(plain)));
   }));
 
-for (const request of ['GET k1', 'DBSIZE']) {
-  test(`a connection that sent ${request} before any map was fetched is a sign of both modes`, () =>
-    withHost({}, async (host) => {
-      await (await host.connect(3)).call(request);
-      assertEachHasAll(await list((await host.connectCluster()).slice(0, 2)));
-    }));
-}
-
-test('standalone subscribers beside a cluster-mode client receive every event', () =>
-  withHost({}, async (host) => {
-    const clients = await host.connectCluster();
-    const pair = await subscribe(await host.connectEach([1, 2]));
-    await host.sleep(12);
-    const late = await subscribe(await host.connectEach([1, 2, 3]));
-    await host.sleep(3);
-    assertDivided(await host.write(await subscribe(clients)));
-    await host.sleep(3);
-    const [simultaneous = assert.fail()] = await subscribe([
-      await host.connect(1),
-      ...(await host.connectCluster()),
-    ]);
-    assertEachHasAll(await host.write([...pair, ...late, simultaneous]));
-    await clients[2]?.call('PUNSUBSCRIBE');
-    assertEachHasAll(await host.write(clients.slice(0, 2)));
+test('if cluster mode is the default, only a connection named standalone-mode is standalone', () =>
+  withSimCluster({ partitioner: 'redis-slots' }, async (harness) => {
+    const host = new Host(harness, { isClusterModeDefault: true });
+    await host.write();
+    const clients = await host.connectEach([1, 2, 3]);
+    assert.ok(Array.isArray(await clients[0]?.call('CLUSTER SLOTS')));
+    assertDivided(await list(clients));
+    assertEachHasAll(await list(await host.connectEach([1, 2, 3], 'standalone-mode')));
   }));
 
 test('any name that a connection has had declares its mode, whatever the connection does [slow]', () =>
@@ -333,7 +272,6 @@ test('any name that a connection has had declares its mode, whatever the connect
         check(await host.write(await subscribe(clients)));
       }
     }
-    // Declared connections do not affect the guess for the others.
     assertEachHasAll(await list(await host.connectEach(nodes)));
     assertDivided(await Promise.all(nodes.map((node) => scan(() => host.connect(node, 'cluster-mode')))));
   }));
@@ -344,7 +282,7 @@ test('the workers of a node answer as one node [slow]', () =>
       scan((page) => host.connect(node + (page % 2), 'cluster-mode'));
     assertDivided(await Promise.all([1, 3, 5].map(scanAt)));
     await host.fetchMap();
-    const clients = await host.connectEach([1, 4, 6]);
+    const clients = await host.connectEach([1, 4, 6], 'cluster-mode');
     assertDivided(await list(clients));
     await host.connect(2, 'other');
     const listed = await callAll(clients, 'CLIENT LIST');
@@ -360,25 +298,21 @@ test('nodes that disagree about the map list all slots', () =>
   withHost({}, async (host) => {
     host.harness.cluster.network.partition([id(2)], [id(3)]);
     await host.sleep(65);
-    const listed = await list(await host.connectCluster('cluster-mode'));
+    const listed = await list(await host.connectCluster());
     assertEachHasAll(listed.slice(1));
   }));
 
 test('every node finds the keys of a slot, since the client may have an old map', () =>
   withHost({}, async (host) => {
     const request = `CLUSTER GETKEYSINSLOT ${slotOf(Buffer.from('k1'))} 9`;
-    assert.deepEqual(await callAll(await host.connectCluster('cluster-mode'), request), [
-      ['k1'],
-      ['k1'],
-      ['k1'],
-    ]);
+    assert.deepEqual(await callAll(await host.connectCluster(), request), [['k1'], ['k1'], ['k1']]);
   }));
 
 test('a declared client may load and delete a function library on all nodes at once', () =>
   withHost({}, async (host) => {
     const load = (result: number): string =>
       `FUNCTION LOAD "#!lua name=shop\\nredis.register_function('one', function() return ${result} end)"`;
-    const [clients, plain] = [await host.connectCluster('cluster-mode'), await host.connect(1)];
+    const [clients, plain] = [await host.connectCluster(), await host.connect(1)];
     assert.deepEqual(await callAll(clients, load(1)), ['shop', 'shop', 'shop']);
     assert.equal(await plain.call(load(1)), "-ERR Library 'shop' already exists");
     assert.equal(await clients[0]?.call(load(2)), "-ERR Library 'shop' already exists");
@@ -405,52 +339,11 @@ test('the subscriber counts of all nodes add up for each cluster-mode client, an
     assert.deepEqual(await countAt([await host.connect(2), await host.connect(1, 'cluster-mode')]), [2, 1]);
   }));
 
-test('the first INFO reports a cluster only in database 0, to what may be redis-py up to 5.0.7', () =>
+test('a cluster-mode client that maps every address to the proxy finds a cluster, and lists all keys', () =>
   withHost({}, async (host) => {
-    for (const [library, version, database, enabled] of [
-      ['', '', 0, 1],
-      ['', '', 3, 0],
-      ['redis-py', '5.0.7', 0, 1],
-      ['redis-py', '5.0.7', 3, 0],
-      ['redis-py', '5.0.8', 0, 0],
-      ['redis-py', '7.4.1', 0, 0],
-      ['ioredis', '5.0.1', 0, 0],
-    ] as const) {
-      const client = await host.connect(1, '', library);
-      client.session.libraryVersion = version;
-      await client.call(`SELECT ${database}`);
-      assert.match(
-        String(await client.call('INFO')),
-        new RegExp(`cluster_enabled:${enabled}`),
-        `${library} ${version} ${database}`,
-      );
-    }
-  }));
-
-test('behind the proxy, the map is refused only to libraries that would detect a cluster by it', () =>
-  withHost({}, async (host) => {
-    const listRefused = async (client: Client): Promise<readonly string[]> => {
-      const names = ['SLOTS', 'SHARDS', 'NODES', 'INFO', 'KEYSLOT key'];
-      const replies = await Promise.all(names.map((name) => client.call(`CLUSTER ${name}`)));
-      return names.filter((_, index) => /cluster support disabled/.test(inspect(replies[index])));
-    };
-    for (const library of ['rueidis', 'valkey']) {
-      const client = await host.connectThroughProxy(library);
-      await client.call('CLUSTER SLOTS');
-      assert.match(String(await client.call('INFO')), /redis_mode:standalone[^]*cluster_enabled:0/);
-      assert.deepEqual(await listRefused(client), ['SLOTS', 'SHARDS']);
-      assert.deepEqual(await listRefused(await host.connectThroughProxy(library, 'cluster-mode')), []);
-      assert.deepEqual(await listRefused(await host.connect(1, '', library)), []);
-    }
-    for (const library of ['', 'ioredis', 'redis-py', 'node-redis', 'valkey-py', 'go-redis(,go1.26)'])
-      assert.deepEqual(await listRefused(await host.connectThroughProxy(library)), [], library);
-  }));
-
-test('a client that maps every address to the proxy finds a cluster, and lists all keys', () =>
-  withHost({}, async (host) => {
-    await host.write();
-    const client = await host.connectThroughProxy('redis-py');
-    await client.call('CLUSTER SLOTS');
+    const client = await host.connectThroughProxy('cluster-mode');
+    assert.ok(Array.isArray(await client.call('CLUSTER SLOTS')));
     assert.match(String(await client.call('INFO')), /cluster_enabled:1/);
     assertEachHasAll(await list([client]));
+    assertEachHasAll(await host.write(await subscribe([client])));
   }));

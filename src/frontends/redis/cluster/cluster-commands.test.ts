@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 
+const isClusterModeDefault = true;
 const members = [
   { ids: ['n1', 'n1-2'], host: 'n1', port: 9_001 },
   { ids: ['n2'], host: '0.0.0.0', port: 9_002 },
@@ -14,7 +15,7 @@ test('a client is given the hosts by which it can reach the nodes', async (conte
     // The client connects from this address, so it runs on the container's host.
     { machineHost: '127.0.0.1', hosts: ['127.0.0.1:9001', '127.0.0.1:9002'] },
   ]) {
-    const harness = await startRedisHarness(context, { members, machineHost });
+    const harness = await startRedisHarness(context, { members, machineHost, isClusterModeDefault });
     const lines = await harness.call('CLUSTER', 'NODES');
     assert.deepEqual(lines.match(/\S+(?=@)/g), hosts);
   }
@@ -26,7 +27,11 @@ test('an IP address is reported unchanged, even to a client that arrives through
     host,
     port: 9_001,
   }));
-  const harness = await startRedisHarness(context, { members: addressed, machineHost: '127.0.0.1' });
+  const harness = await startRedisHarness(context, {
+    members: addressed,
+    machineHost: '127.0.0.1',
+    isClusterModeDefault,
+  });
   assert.deepEqual((await harness.call('CLUSTER', 'NODES')).match(/\S+(?=@)/g), [
     '10.0.0.1:9001',
     'fd00::2:9001',
@@ -35,7 +40,7 @@ test('an IP address is reported unchanged, even to a client that arrives through
 });
 
 test('a node without a quorum reports state ok, so that clients send commands and get errors', async (context) => {
-  const harness = await startRedisHarness(context, { members });
+  const harness = await startRedisHarness(context, { members, isClusterModeDefault });
   harness.node.currentReadiness = { ready: false, read: false, write: false, message: 'down: n2' };
   assert.match(await harness.call('CLUSTER', 'INFO'), /cluster_state:ok\r\n/);
 });

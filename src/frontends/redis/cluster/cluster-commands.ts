@@ -30,20 +30,10 @@ const emptyBuffer = Buffer.alloc(0);
 const syntax =
   'SLOTS | SHARDS | NODES | INFO | MYID | MYSHARDID | KEYSLOT key | COUNTKEYSINSLOT slot | GETKEYSINSLOT slot count | REPLICAS node-id';
 
-/**
- * `CLUSTER` is refused for these clients, because a successful reply would switch them to cluster mode. In cluster mode,
- * StackExchange.Redis refuses multi-key commands, and RedisInsight shows each key once per node.
- */
-const standaloneOnlyClients = { libraries: /^SE\.Redis/, names: /^redisinsight-/ };
-
-/**
- * rueidis and valkey-go enter cluster mode if one of these subcommands succeeds, and then dial the nodes, so they are refused behind the
- * proxy. Other libraries ask only if they are told to use cluster mode. They get the map, since they may map every address to the proxy.
- */
-const clusterDetection = {
-  libraries: /^(?:rueidis|valkey$)/,
-  subcommands: new Set(['slots', 'shards']),
-};
+/** Clients detect a cluster by these. They look for the first words of the error, which are those of Redis, and then use one server. */
+const mapSubcommands = new Set(['slots', 'shards', 'nodes', 'replicas', 'info']);
+const undeclaredMessage =
+  'ERR This instance has cluster support disabled for this connection: put cluster-mode in its name, or use a standalone client';
 
 export const clusterCommands: readonly Command[] = [
   defineCommand(
@@ -76,21 +66,9 @@ function defineReadMode(name: string, summary: string, readsFromHome: boolean): 
 }
 
 function runCluster(session: Session, args: Args): Reply | Promise<Reply> {
-  if (session.declaredMode !== 'cluster' && (isStandaloneOnly(session) || wouldBypassProxy(session, args)))
-    throw new CommandError('ERR This instance has cluster support disabled');
+  if (!session.isInClusterMode && mapSubcommands.has(toKeyword(args[1])))
+    throw new CommandError(undeclaredMessage);
   return subcommands(session, args);
-}
-
-function isStandaloneOnly({ libraryName, name }: Session): boolean {
-  return standaloneOnlyClients.libraries.test(libraryName) || standaloneOnlyClients.names.test(name);
-}
-
-function wouldBypassProxy({ isProxied, libraryName }: Session, [, subcommand]: Args): boolean {
-  return (
-    isProxied &&
-    clusterDetection.libraries.test(libraryName) &&
-    clusterDetection.subcommands.has(toKeyword(subcommand))
-  );
 }
 
 const subcommands = createDispatcher<Session, Reply | Promise<Reply>>(`cluster ${syntax}`, {
@@ -112,7 +90,7 @@ const subcommands = createDispatcher<Session, Reply | Promise<Reply>>(`cluster $
 
 /** Returns the topology for a cluster-mode client. First tells all nodes which topology this client is about to receive. */
 async function announceTopology(session: Session): Promise<ClusterView> {
-  return new ClusterView(session, await session.server.clusterClients.fetchMap(session));
+  return new ClusterView(session, await session.server.clusterClients.fetchMap());
 }
 
 interface NodeView extends ClusterMember {

@@ -1,4 +1,4 @@
-/** A connection declares its mode through its name, which every client library can set. */
+/** A connection declares its mode through its name. One that declares none has the node's default, which is usually `standalone`. */
 
 export type DeclaredMode = 'cluster' | 'standalone';
 

@@ -52,7 +52,6 @@ const refreshGraceMs = 60_000;
 export class SlotMapTracker {
   readonly #sources: SlotMapSources;
   #observed: { readonly map: SlotMap; readonly state: string; readonly owners: unknown } | undefined;
-  #version = 0;
   #changedAtMs = -Infinity;
   /** Whether this node is new and still discovering its peers, and no client has fetched a map. Until then, no map can become outdated. */
   #isForming: boolean;
@@ -67,12 +66,6 @@ export class SlotMapTracker {
 
   get current(): SlotMap {
     return this.#observe();
-  }
-
-  /** A number that rises with each change. */
-  get version(): number {
-    this.#observe();
-    return this.#version;
   }
 
   /** Whether a client that refreshes its map regularly, and that queries this node, can be trusted to hold the current map. */
@@ -107,7 +100,6 @@ export class SlotMapTracker {
   }
 
   #onChange(): void {
-    this.#version++;
     this.#changedAtMs = this.#sources.monotonicNow();
   }
 }

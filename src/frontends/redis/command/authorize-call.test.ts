@@ -368,7 +368,7 @@ test('a script reads and lists only keys that its user may read, including undec
   ])
     assert.match(await alice(request), /^-NOPERM No permissions to access a key/, request);
   assert.equal(await alice('EVAL_RO return(redis.call("GET","cart/1")) 0'), '$1\r\nx\r\n');
-  const list = 'EVAL return(redis.call("SCAN",0)[2]) 1 cart/{1}';
+  const list = 'EVAL return(redis.call("SCAN",0,"MATCH","*{1}*")[2]) 1 cart/{1}';
   assert.equal(await alice(list), '*1\r\n$8\r\ncart/{1}\r\n');
   assert.match(await ops(list), /^\*2/);
 });

@@ -159,13 +159,10 @@ export interface Command extends CommandSpec, Partial<Handlers> {
   readonly scriptVariant?: Command;
   /** Whether this call is a blind write: it does not read its keys, so plain writes are enough. */
   readonly isBlind?: (args: readonly Buffer[]) => boolean;
+  /** Set for `DEL` and `UNLINK`. */
+  readonly deletesKeys?: true;
   /**
-   * Set for commands that delete their keys. With `quorum`, the delete needs no consensus, so the returned count may be wrong under
-   * concurrent writes.
-   */
-  readonly deleteMode?: 'atomic' | 'quorum';
-  /**
-   * How to merge the per-key replies of a split call. A call is split if its keys are not in one key group. The replies are added up
+   * How to merge the per-key replies of a split call. A call is split if no transaction can hold its keys. The replies are added up
    * (`sum`), concatenated (`list`), or reduced to one `OK` (`all`).
    */
   readonly mergeMode?: 'sum' | 'list' | 'all';

@@ -26,7 +26,7 @@ const unblockedReply = errorReply('UNBLOCKED client unblocked via CLIENT UNBLOCK
 
 const syntax =
   'ID | GETNAME | SETNAME name | SETINFO LIB-NAME name | SETINFO LIB-VER version | LIST [TYPE type | ID id [id ...]] | INFO | ' +
-  'NO-EVICT <ON | OFF> | NO-TOUCH <ON | OFF> | TRACKING <ON | OFF> [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP] | CACHING <YES | NO> | TRACKINGINFO | GETREDIR | PAUSE milliseconds [WRITE | ALL] | UNPAUSE | REPLY <ON | OFF | SKIP> | UNBLOCK id [TIMEOUT | ERROR] | KILL addr | KILL <ID id | TYPE type | USER username | ADDR addr | LADDR addr | MAXAGE seconds | SKIPME <YES | NO>> [filter value ...]';
+  'NO-EVICT <ON | OFF> | NO-TOUCH <ON | OFF> | TRACKING <ON | OFF> [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP] | CACHING <YES | NO> | TRACKINGINFO | GETREDIR | UNPAUSE | REPLY <ON | OFF | SKIP> | UNBLOCK id [TIMEOUT | ERROR] | KILL addr | KILL <ID id | TYPE type | USER username | ADDR addr | LADDR addr | MAXAGE seconds | SKIPME <YES | NO>> [filter value ...]';
 
 const subcommands = createDispatcher<Session, Reply | Promise<Reply>>(`client ${syntax}`, {
   id: (session) => integerReply(session.id),
@@ -47,11 +47,8 @@ const subcommands = createDispatcher<Session, Reply | Promise<Reply>>(`client ${
   getredir: (session) => integerReply(getRedirectId(session)),
   unblock: killOrUnblock,
   kill: killOrUnblock,
-  pause,
-  unpause: ({ server }) => {
-    server.pause.end();
-    return okReply;
-  },
+  pause: refusePause,
+  unpause: () => okReply,
 });
 
 export const clientCommands: readonly Command[] = [
@@ -80,15 +77,10 @@ function ignoreSetting(_session: Session, args: Args): Reply {
   return okReply;
 }
 
-/** Pauses the requests of all clients of this node, or only their writes. */
-function pause({ server }: Session, args: Args): Reply {
-  const durationMs = parseInteger(args[2], 'timeout');
-  if (durationMs < 0) throw new CommandError('ERR timeout is negative');
-  const mode = args[3] === undefined ? 'all' : toKeyword(args[3]);
-  if (mode !== 'write' && mode !== 'all')
-    throw new CommandError('ERR CLIENT PAUSE mode must be WRITE or ALL');
-  server.pause.begin(durationMs, mode);
-  return okReply;
+function refusePause(): never {
+  throw new CommandError(
+    'ERR CLIENT PAUSE is not supported: other nodes and HTTP clients would keep writing. Stop the writers instead',
+  );
 }
 
 /** Sets whether the client gets replies. The new setting already applies to this command. */
@@ -123,7 +115,7 @@ async function queryAllNodes(session: Session, args: Args): Promise<readonly Cli
   const { server } = session;
   const localResult = runClientQuery(server, args, session);
   const { clusterClients } = server;
-  const recipients = clusterClients.mergesReplies(session) ? new Set(clusterClients.workerIds) : undefined;
+  const recipients = session.mergesReplies ? new Set(clusterClients.workerIds) : undefined;
   return [localResult, ...(await server.peerClients.queryPeers(args, recipients))];
 }
 

@@ -14,7 +14,7 @@ import {
   textReply,
   type Reply,
 } from '../protocol/reply.ts';
-import { isInClusterMode, redisVersion } from '../admin/info.ts';
+import { redisVersion } from '../admin/info.ts';
 import { setClientName } from './client-commands.ts';
 import { helloNoAuthError, logIn, parseHello } from './login-commands.ts';
 import type { Session } from '../session.ts';
@@ -121,7 +121,7 @@ function helloReply(session: Session): Reply {
     version: textReply(redisVersion),
     proto: integerReply(session.protocol),
     id: integerReply(session.id),
-    mode: textReply(isInClusterMode(session) ? 'cluster' : 'standalone'),
+    mode: textReply(session.isInClusterMode ? 'cluster' : 'standalone'),
     role: textReply('master'),
     modules: arrayReply([]),
   });

@@ -115,3 +115,13 @@ test('no input is held while a password is checked', async (context) => {
   await until(() => stats.heldInputBytes > 0 || socket.isPaused());
   assert.equal(stats.heldInputBytes, 0);
 });
+
+test('a blocked pop notices that its client has left, however much is pipelined behind it', async (context) => {
+  const harness = await startRedisHarness(context);
+  const client = await harness.connect();
+  client.send(multibulk('BLPOP', 'jobs', '0'));
+  await until(() => harness.frontend.stats.commandsProcessed === 1);
+  client.socket.write(Buffer.concat(writes.slice(0, 2)), () => client.socket.destroy());
+  await until(() => harness.sockets[0]?.destroyed === true);
+  assert.equal(harness.node.puts.length, 0);
+});

@@ -52,10 +52,10 @@ export function measureArgs({ command, args }: Call): number {
   return command.script === undefined ? bytes : bytes - (args[1]?.length ?? 0);
 }
 
-function isPlainCall({ command: { flags, script, deleteMode, isBlind }, args }: Call): boolean {
+function isPlainCall({ command: { flags, script, deletesKeys, isBlind }, args }: Call): boolean {
   if (script !== undefined) return false;
   try {
-    return flags[0] === 'readonly' || deleteMode !== undefined || isBlind?.(args) === true;
+    return flags[0] === 'readonly' || deletesKeys === true || isBlind?.(args) === true;
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
     // The client has the syntax error as its reply.

@@ -53,7 +53,7 @@ test('writes of one key run concurrently; a read waits for earlier writes, a wri
 });
 
 test('a multi-key command runs alone', async (context) => {
-  const harness = await startRedisHarness(context);
+  const harness = await startRedisHarness(context, { transactions: 'batch' });
   const writes = suspendWrites(harness.node);
   const client = await harness.connect();
   const args = ['SET a 1', 'MSET b 2 c 3', 'SET d 4'];

@@ -7,7 +7,7 @@ import type { RequestExplanation } from '../../../core/latency/request-timeline.
 import type { Tracing } from '../../../ports/tracing.ts';
 import { formatCall } from '../admin/monitors.ts';
 import { authorizeCall } from '../command/authorize-call.ts';
-import { extractKeys, type Command } from '../command/command.ts';
+import { type Command } from '../command/command.ts';
 import { beginSpan, endSpan, withinSpan } from '../command/command-span.ts';
 import { findForwardingRegion } from '../engine/plan.ts';
 import { runCall } from '../engine/run-call.ts';
@@ -47,8 +47,6 @@ export class RequestRunner {
   /** Whether requests are being started. A request that finishes meanwhile must not start later ones ahead of them. */
   #isStarting = false;
   #isClosed = false;
-  /** Whether this connection's keys are still being sampled. The first few keys that a client uses reveal whether it is in cluster mode. */
-  #isSamplingKeys = true;
 
   constructor(requester: Requester, context: RunnerContext) {
     this.#session = requester.session;
@@ -59,7 +57,7 @@ export class RequestRunner {
 
   /** Whether the connection's next request may be accepted now. */
   mayAccept(next: PendingRequest): boolean {
-    if (this.#isStarting || this.#isPaused(next)) return false;
+    if (this.#isStarting) return false;
     if (next.reply !== undefined) return true;
     next.needsForwarding =
       this.#session.node.members.regions.home.hasRemoteHomes && this.#needsForwarding(next);
@@ -85,12 +83,6 @@ export class RequestRunner {
     }
   }
 
-  /** Whether `CLIENT PAUSE` delays a request. */
-  #isPaused({ isWrite }: PendingRequest): boolean {
-    const { mode } = this.#session.server.pause;
-    return mode === 'all' || (mode === 'write' && isWrite);
-  }
-
   /** Accepts a request that `mayAccept` allows. */
   accept(pending: PendingRequest): void {
     const { limits } = this.#context;
@@ -114,7 +106,6 @@ export class RequestRunner {
       }
     }
     stats.commandsProcessed++;
-    if (this.#isSamplingKeys) this.#sampleKey(pending);
     if (monitors.size > 0) monitors.broadcast(this.#session, formatCall(toCall(pending)));
     if (transaction !== undefined && command?.bypassesMulti !== true) {
       const size = { bytes: pending.requestBytes, bytesMax: limits.requestBytesMax };
@@ -199,14 +190,6 @@ export class RequestRunner {
     const { server } = this.#session;
     pending.startedAtMs = server.monotonicNow();
     if (tracing !== undefined) pending.span ??= beginSpan(tracing, pending.name ?? '', server.database.index);
-  }
-
-  #sampleKey(pending: PendingRequest): void {
-    const { command, args } = toCall(pending);
-    const [key] = extractKeys(command, args);
-    if (key !== undefined) {
-      this.#isSamplingKeys = this.#session.server.clusterClients.sampleKey(this.#session, key);
-    }
   }
 
   /** Runs a request that has started, or runs it again once it has memory. */

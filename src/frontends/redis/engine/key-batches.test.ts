@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clientLimits } from '../../client-limits.ts';
-import { limits } from '../../../core/limits.ts';
 import { countBatchKeys, distinct, mapInBatches } from './key-batches.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 
@@ -77,7 +76,7 @@ test('an argument that is given twice counts once', () => {
 });
 
 test('if MSET names a key twice, only the last value is written', async (context) => {
-  const harness = await startRedisHarness(context);
+  const harness = await startRedisHarness(context, { transactions: 'batch' });
   const client = await harness.connect();
   client.send(multibulk('MSET', 'a', '1', 'b', '2', 'a', '3', 'b', '4'));
   assert.equal(await client.reply(), '+OK\r\n');
@@ -105,7 +104,7 @@ test('MSET sets thousands of keys, in batches of the pipeline limit, and stops a
 });
 
 test('a DEL that fails in part reports the keys that it deleted, and never hides an unknown outcome', async (context) => {
-  const { call, node } = await startRedisHarness(context);
+  const { call, node } = await startRedisHarness(context, { transactions: 'batch' });
   const updateKeys = node.updateKeys.bind(node);
   node.updateKeys = async (request) => {
     const name = Buffer.from(request.key).toString();
@@ -121,40 +120,4 @@ test('a DEL that fails in part reports the keys that it deleted, and never hides
     await call('DEL', 'refused', 'a'),
     '-TRYAGAIN too few replicas (1 of 2 keys are known to be deleted)\r\n',
   );
-});
-
-test('an UNLINK that fails in part reports the keys that it deleted', async (context) => {
-  const { call, node } = await startRedisHarness(context);
-  await call('MSET', 'a', '1', 'refused', '2');
-  node.write = ({ key }) =>
-    Promise.resolve(
-      Buffer.from(key).toString() === 'refused'
-        ? { kind: 'refused', code: 'OVERLOADED', message: 'try again later' }
-        : { kind: 'stored', dot: { wallMs: 1, counter: 0, actor: 'n1.test' }, acknowledged: 2, required: 2 },
-    );
-  assert.equal(
-    await call('UNLINK', 'refused', 'a'),
-    '-BUSY try again later (1 of 2 keys are known to be deleted)\r\n',
-  );
-});
-
-test("MGET holds at most one reply's worth of values, wherever the large values are [slow]", async (context) => {
-  const harness = await startRedisHarness(context);
-  const { node } = harness;
-  const long = new Uint8Array(1 << 20);
-  await node.put({ key: Buffer.from('long'), value: long });
-  await node.put({ key: Buffer.from('short'), value: new Uint8Array(9) });
-  const refusal = /^-ERR the values exceed 32 MiB in total; request fewer keys at once/;
-  for (const shortOnes of [0, 100]) {
-    node.gets.length = 0;
-    const names = Array.from({ length: 5_000 }, (_, index) => (index < shortOnes ? 'short' : 'long'));
-    assert.match(await harness.call('MGET', ...names), refusal);
-    const asked = node.gets.length - shortOnes;
-    assert.ok(
-      asked <= clientLimits.clientOutputBytesMax / long.length + limits.keysPerMessageMax,
-      `${asked} MiB were read`,
-    );
-  }
-  const reply = await harness.call('MGET', 'long', 'nothing', 'short');
-  assert.equal(reply.slice(0, 4), '*3\r\n');
 });

@@ -20,7 +20,6 @@ test('an atomic update uses consensus, and a plain write or a read does not', as
     'STRLEN a',
     'TTL a',
     'EXISTS a',
-    'UNLINK b',
   ]) {
     assert.doesNotMatch(await harness.call(...call.split(' ')), /^-/, call);
   }
@@ -34,6 +33,8 @@ test('an atomic update uses consensus, and a plain write or a read does not', as
       'INCR a',
       'APPEND a 2',
       'DEL a',
+      'UNLINK a',
+      'MSET a 2 b 2',
     ],
     ...['SETBIT a 1 1', 'GETDEL a', 'GETEX a PERSIST', 'DELEX a', 'EXPIRE a 10', 'PERSIST a'],
   ]) {
@@ -67,21 +68,6 @@ test('DEL of a key that seems absent writes a tombstone, against a late write', 
   const harness = await startRedisHarness(context);
   assert.equal(await harness.call('DEL', 'key'), ':0\r\n');
   assert.equal(harness.node.records.get('key')?.version.tombstone, true);
-});
-
-test('UNLINK deletes with the version that it read as causal context', async (context) => {
-  const harness = await startRedisHarness(context);
-  const { node } = harness;
-  await harness.call('SET', 'key', 'x');
-  const dot = node.records.get('key')?.version.dot;
-  assert.ok(dot !== undefined);
-  const contexts: unknown[] = [];
-  node.write = (request) => {
-    contexts.push('context' in request ? request.context : undefined);
-    return Promise.resolve({ kind: 'stored', dot, acknowledged: 2, required: 2 });
-  };
-  assert.equal(await harness.call('UNLINK', 'key', 'key'), ':1\r\n');
-  assert.deepEqual(contexts, [dot]);
 });
 
 test('a value that is not a string gives WRONGTYPE, on a plain read too', async (context) => {

@@ -26,8 +26,7 @@ function clientAt({
 }: Situation): Session {
   const home = { hasRemoteHomes, defaultRemoteHome: 'far', remoteHomeOf: () => 'far' };
   const node = {
-    members: { regions: { home } },
-    isUnderConsensus: () => false,
+    members: { regions: { home }, record: {} },
     groupOf: () => (areGrouped ? Buffer.from('g') : undefined),
   };
   return {

@@ -1,6 +1,6 @@
 /**
  * Splits a multi-key command into smaller commands and merges their replies (`Command.mergeMode`), stopping at the first failure. This is used
- * when the keys are not all in one key group.
+ * when no transaction can hold the keys (plan.ts).
  */
 
 import { runUnsliced } from '../../../core/async/time-slicing.ts';
@@ -117,9 +117,7 @@ async function runBatches(
       options: meter && { memory: meter },
     });
     const progressNote =
-      mergeMode === 'all'
-        ? ` (${storedCount} of ${keyCount} keys are known to be set)`
-        : formatDeleteProgress(storedCount, keyCount);
+      mergeMode === 'all' ? ` (${storedCount} of ${keyCount} keys are known to be set)` : '';
     if (reply.kind === 'error') throw new CommandError(reply.text + progressNote);
     meter?.releaseReads();
     if (reply.kind === 'integer') sum += Number(reply.value);

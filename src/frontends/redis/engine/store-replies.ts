@@ -110,6 +110,11 @@ export function isRefusal(reply: Reply): boolean {
   return reply.kind === 'error' && reply.isRefusal === true;
 }
 
+/** Whether an operation without a script was refused for its size, and so has changed nothing. */
+export function exceedsTransaction(reply: Reply): boolean {
+  return reply.kind === 'error' && /^(?:LIMIT_EXCEEDED|VALUE_TOO_LARGE) /.test(reply.text);
+}
+
 /** Whether the error means that nothing was done, and that a retry may succeed. */
 export function isTemporary({ text }: ErrorReply): boolean {
   return /^(?:TRYAGAIN|BUSY|NOQUORUM) /.test(text);

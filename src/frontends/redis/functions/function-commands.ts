@@ -113,7 +113,7 @@ export function functionCommands(runner: ScriptRunner, namesOnlyReads: SourceCla
               server: session.server,
               libraryStore: getLibraryStore(session),
               runner,
-              isRepeated: session.declaredMode === 'cluster',
+              isRepeated: session.isInClusterMode,
             },
             args,
           );

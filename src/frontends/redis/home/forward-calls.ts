@@ -218,7 +218,7 @@ export function encodeOperations(
     client: session.id,
     database: server.database.index,
     protocol: session.protocol,
-    mode: session.declaredMode,
+    mode: session.isInClusterMode ? 'cluster' : undefined,
     abandonedFlushStartMs: getAbandonedFlushStartMs(session),
     deadlineMs: session.clientDeadlineMs,
     rights: users && (session.resolveUser(users)?.rights ?? noRights),

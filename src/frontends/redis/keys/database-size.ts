@@ -50,7 +50,7 @@ export async function countLiveKeys(
   session: Session,
   timeline?: ScanRequest['timeline'],
 ): Promise<KeyCounts> {
-  const slots = await session.server.clusterClients.chooseShare(session, 'count');
+  const slots = session.server.clusterClients.chooseShare(session, 'count');
   const { database } = session.server;
   const recordPrefixes = await chooseRecordPrefixes(session, database);
   return await countDatabase(session, { database, recordPrefixes, timeline, slots });

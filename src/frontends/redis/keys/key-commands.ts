@@ -2,8 +2,7 @@
  * Commands on keys of any type: `DEL`, `EXISTS`, `TYPE`, `OBJECT` and others.
  *
  * `DEL` returns an exact count, because it checks and deletes each key in one Paxos round. The key is then managed by Paxos, which slows
- * down later plain writes to it. `UNLINK`, which cache libraries use, is a quorum read followed by a quorum delete, unless the key is
- * already managed by Paxos.
+ * down later plain writes to it.
  */
 
 import type { Command, KeyHandler } from '../command/command.ts';
@@ -29,13 +28,8 @@ const overheadBytes = 100;
 const sumTips = 'request_policy:multi_shard response_policy:agg_sum';
 
 export const keyCommands: readonly Command[] = [
-  defineDelete('del', 'Deletes keys. Returns the number of keys that existed.', '1.0.0', 'atomic'),
-  defineDelete(
-    'unlink',
-    'Deletes keys with quorum writes. The returned count may be wrong under concurrent writes.',
-    '4.0.0',
-    'quorum',
-  ),
+  defineDelete('del', 'Deletes keys. Returns the number of keys that existed.', '1.0.0'),
+  defineDelete('unlink', 'Another name for DEL.', '4.0.0'),
   defineExists(
     'exists',
     'Returns how many of the keys exist. A key that is given twice counts twice.',
@@ -51,12 +45,10 @@ export const keyCommands: readonly Command[] = [
   defineKeySubcommands(
     'object ENCODING key | IDLETIME key | REFCOUNT key | FREQ key',
     'generic readonly 2.2.3',
-    'Returns the encoding that Redis would use for a value, or the seconds since the value was written.',
+    'Returns the encoding that Redis would use for a value.',
     {
       encoding: ifExists((value) => textReply(chooseEncoding(value))),
-      idletime: ifExists((_, { nowMs, dot }) =>
-        integerReply(Math.max(0, Math.floor((nowMs - (dot?.wallMs ?? 0)) / 1_000))),
-      ),
+      idletime: ifExists(() => errorReply('ERR idle time not tracked: this store does not record reads')),
       refcount: ifExists(() => integerReply(1)),
       freq: ifExists(() =>
         errorReply(
@@ -74,16 +66,11 @@ export const keyCommands: readonly Command[] = [
   ),
 ];
 
-function defineDelete(
-  name: string,
-  summary: string,
-  since: RedisVersion,
-  deleteMode: 'atomic' | 'quorum',
-): Command {
+function defineDelete(name: string, summary: string, since: RedisVersion): Command {
   return defineCommand(`${name} key [key ...]`, `generic write ${since} ${sumTips}`, summary, {
     event: 'del',
     isIdempotent: () => true,
-    deleteMode,
+    deletesKeys: true,
     mergeMode: 'sum',
     onKey: (handle, args) =>
       integerReply(args.slice(1).filter((key) => deleteKey(handle.forKey(key))).length),

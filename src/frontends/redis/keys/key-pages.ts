@@ -104,8 +104,7 @@ export async function* scanKeyPages(
   } = {},
 ): AsyncGenerator<readonly KeyEntry[]> {
   const { scope = 'share', summarizesGroupsAbove = Infinity, startInGroup, prefix, timeline } = options;
-  const share =
-    scope === 'share' ? await session.server.clusterClients.chooseShare(session, 'listing') : undefined;
+  const share = scope === 'share' ? session.server.clusterClients.chooseShare(session, 'listing') : undefined;
   let from: ScanPosition | undefined = options.from ?? firstToken;
   while (from !== undefined) {
     const page = unwrapPage(

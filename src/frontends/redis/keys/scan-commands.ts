@@ -19,11 +19,11 @@ import type { KeyEntry, ScanPosition, ScanRequest } from '../../../replica/reque
 import type { SlotShare } from '../cluster/slot-map.ts';
 import type { Command } from '../command/command.ts';
 import { toKeyword, syntaxError, type Args } from '../command/command-args.ts';
-import { toKeyName } from '../databases/database.ts';
+import { toKeyName, toStoredKey } from '../databases/database.ts';
 import { defineCommand } from '../command/define-command.ts';
 import type { OperationKeyGroup, KeyHandle, KeyListing, KeyQuery } from '../engine/key-handle.ts';
 import { parseInteger } from '../command/numbers.ts';
-import { matchesGlob } from '../../../core/keys/glob.ts';
+import { literalPrefix, matchesGlob } from '../../../core/keys/glob.ts';
 import {
   arrayReply,
   CommandError,
@@ -120,7 +120,7 @@ async function scan(session: Session, args: Args, request?: MeteredRequest): Pro
   const { scanCursors, clusterClients } = session.server;
   const { cursor, share } = resumeScan(
     args[1]?.toString('latin1') ?? '',
-    await clusterClients.chooseShare(session, 'listing'),
+    clusterClients.chooseShare(session, 'listing'),
   );
   const { from, splitsGroups } = scanCursors.decode(cursor);
   const { pattern, count, type } = parseScanOptions(args);
@@ -145,8 +145,9 @@ function scanInScript(handle: KeyHandle, args: Args): Reply {
   // Validate the cursor now, so that the script can catch the error.
   decodeCursor(cursor);
   const { pattern, count, type } = parseScanOptions(args);
+  // The group's listing is complete only if every key that could match is in the group.
   const page =
-    group === undefined
+    group === undefined || !coversPattern(group, pattern)
       ? listOperationKeys(handle, { cursor, pattern, count: Math.max(count, scriptCountMin) })
       : listGroupKeys(group, { cursor, pattern, count });
   const isOfType = (key: Uint8Array): boolean => handle.forKey(Buffer.from(key)).value?.kind === type;
@@ -154,6 +155,15 @@ function scanInScript(handle: KeyHandle, args: Args): Reply {
     textReply(page.cursor),
     keysReply(type === undefined ? page.keys : page.keys.filter(isOfType)),
   ]);
+}
+
+function coversPattern({ server: { node, database }, name }: OperationKeyGroup, pattern?: Buffer): boolean {
+  const prefix = toStoredKey(database, literalPrefix(pattern ?? new Uint8Array()));
+  // A hash tag after the prefix may put a key into another group.
+  return ['', '{a}', '{b}'].every((suffix) => {
+    const group = node.groupOf(Buffer.concat([prefix, Buffer.from(suffix)]));
+    return group !== undefined && Buffer.compare(group, name) === 0;
+  });
 }
 
 function listOperationKeys({ operation }: KeyHandle, query: KeyQuery): KeyListing {
@@ -312,7 +322,7 @@ async function randomKey(session: Session, _args: Args, request?: MeteredRequest
 export async function countKeysByDatabase(session: Session): Promise<ReadonlyMap<number, KeyCounts>> {
   const { node, server, mayReadAll } = session;
   // A cluster-mode client uses only one database.
-  if ((await server.clusterClients.chooseShare(session, 'count')) !== undefined)
+  if (server.clusterClients.chooseShare(session, 'count') !== undefined)
     return new Map([[server.database.index, await countLiveKeys(session)]]);
   if (node.storage().keys > clientLimits.redisKeysCountedMax) return await estimateDatabaseSizes(session);
   const counts = new Map<number, KeyCounts>();

@@ -312,14 +312,6 @@ test(
 );
 
 test(
-  'a script can still use an undeclared key above the length limit, as in earlier releases',
-  exchangeTest([
-    [`EVAL "return redis.call('INCR', ARGV[1])" 1 first ${longestKey}k`, 1],
-    [`EVAL "return redis.call('DEL', ARGV[1])" 1 first ${longestKey}k`, 1],
-  ]),
-);
-
-test(
   'the result of a radius search is stored in another key, scored by position or by distance',
   exchangeTest([
     ['GEOADD {a}1 13.361389 38.115556 Palermo 15.087269 37.502669 Catania 2.35 48.85 Paris', 3],

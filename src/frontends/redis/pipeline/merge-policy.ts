@@ -1,5 +1,6 @@
 /**
- * Decides which requests can be members of a merge (scheduler.ts): those that would run as one atomic update on their own, too.
+ * Decides which requests can be members of a merge (scheduler.ts): those that would run as one atomic update on their own, and plain
+ * writes between them.
  *
  * A merge of several records yields to other clients. It ends before a record that is contended, or that another node has updated in the
  * last second. If it meets contention after it has started, its members run one by one, in order.
@@ -8,6 +9,7 @@
  * those records even on its own. So the whole merge competes for them, and is split up only after 100 ms of CPU time.
  */
 
+import { StoreError } from '../../../core/errors.ts';
 import { clientLimits } from '../../client-limits.ts';
 import { toBinaryText } from '../../values/text-codec.ts';
 import { authorizeCall } from '../command/authorize-call.ts';
@@ -55,7 +57,9 @@ export function chooseMergeKind(session: Session, [first]: readonly PendingReque
 
 export function isMergeable(session: Session, request: PendingRequest): boolean {
   const { kind, transaction } = request;
-  if (!kind.isWrite || kind === requestKinds.plainWrite || !allowsMerges(session)) return false;
+  if (!kind.isWrite || !allowsMerges(session)) return false;
+  if (kind === requestKinds.plainWrite || kind === requestKinds.blindUpdate)
+    return request.isUnordered !== true;
   const calls = listCalls(request);
   if (transaction !== undefined) {
     if (transaction.isAborted || calls.some((call) => authorizeCall(session, call) !== undefined))
@@ -68,24 +72,22 @@ export function isMergeable(session: Session, request: PendingRequest): boolean 
     : keyedCalls.some((call) => isAtomicUpdate(session, call));
 }
 
-/** A tracking client is excluded, because `NOLOOP` needs to know each of its commands. Keys in several regions share no transaction. */
+/** Keys in several regions share no transaction. */
 function allowsMerges(session: Session): boolean {
   const { node, server } = session;
   return (
     server.transactions === 'all' &&
     node.supportsTransactions &&
-    (node.members.record.regions?.others.length ?? 0) === 0 &&
-    server.tracking.getState(session) === undefined
+    (node.members.record.regions?.others.length ?? 0) === 0
   );
 }
 
-/** `MSET` and a `DEL` of several keys never count, although they are atomic within one key group. */
 function isAtomicUpdate(session: Session, call: Call): boolean {
-  if (call.command.mergeMode !== undefined && call.args.length > 2) return false;
   try {
     return planCall(session, call).kind === 'update';
   } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
+    if (!(error instanceof CommandError || error instanceof StoreError)) throw error;
+    // The same error is reported when the call runs.
     return false;
   }
 }

@@ -195,11 +195,7 @@ function createCountHandler(kind: 'channels' | 'shards'): CommandHandler {
     if (!channels.every((channel) => session.mayUseChannel(channel)))
       throw noPermissionError(session, 'pubsub');
     const names = channels.map((name) => name.toString('latin1'));
-    const isPerNode = await session.server.clusterClients.isQueryingAllNodes(
-      session,
-      JSON.stringify([kind, names]),
-    );
-    const nodeIds = isPerNode ? session.server.clusterClients.workerIds : undefined;
+    const nodeIds = session.mergesReplies ? session.server.clusterClients.workerIds : undefined;
     const counts =
       names.length === 0
         ? new Map()

@@ -5,15 +5,15 @@ import type { ChannelMessage, SubscriptionKind } from '../../../protocol/pubsub-
 import type { MessagesApi } from '../../../replica/pubsub/message-exchange.ts';
 import type { Subscriber } from '../../../replica/pubsub/subscriptions.ts';
 import { textReply, type Reply } from '../protocol/reply.ts';
-import type { Connection } from '../cluster/cluster-clients.ts';
+import type { ClusterClients, Connection } from '../cluster/cluster-clients.ts';
 import { isSentinelChannel } from '../sentinel/sentinel-channels.ts';
-import type { EventPartitioner } from './event-partitioner.ts';
+import { isForOtherNode } from './event-partitioner.ts';
 import type { User } from '../../access/users.ts';
 
 /** The connection that owns the subscriptions. */
 interface SubscriberSession extends Connection {
   readonly node: { readonly messages: Pick<MessagesApi, 'subscribe' | 'unsubscribe'> };
-  readonly server: Connection['server'] & { readonly eventPartitioner: EventPartitioner };
+  readonly server: { readonly clusterClients: ClusterClients };
   push(reply: Reply): void;
   hangUp(reason: string): void;
   isPermitted(check: (user: User) => boolean): boolean;
@@ -61,14 +61,12 @@ export class SessionSubscriptions implements Subscriber {
     this.total -= names.size;
     names.set(keyToString(keyBytes(name)), Buffer.from(name));
     this.total += names.size;
-    if (kind !== 'shards') this.#session.server.eventPartitioner.add(this.#session, kind, name);
   }
 
   remove(kind: SubscriptionKind, name: Buffer): void {
     if (!this.#names[kind].delete(keyToString(keyBytes(name)))) return;
     this.total--;
     this.#session.node.messages.unsubscribe(kind, name, this);
-    if (kind !== 'shards') this.#session.server.eventPartitioner.remove(this.#session, kind, name);
   }
 
   clear(): void {
@@ -85,7 +83,8 @@ export class SessionSubscriptions implements Subscriber {
       if (isSentinelChannel(isSharded ? 'shards' : 'channels', pattern ?? channel)) return;
       return this.#session.hangUp('not_allowed');
     }
-    if (!this.#session.server.eventPartitioner.shouldDeliver(this.#session, message, pattern)) return;
+    const { mergesReplies, server } = this.#session;
+    if (mergesReplies && isForOtherNode(message, server.clusterClients.slotMap)) return;
     const kind = pattern === undefined ? (isSharded ? 'smessage' : 'message') : 'pmessage';
     const parts = pattern === undefined ? [channel, content] : [pattern, channel, content];
     const items = [textReply(kind), ...parts.map((value): Reply => ({ kind: 'bulk', value }))];

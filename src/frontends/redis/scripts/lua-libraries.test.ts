@@ -126,3 +126,11 @@ test('appending to a long string does not hash it byte by byte', async (context)
 test('another build of the VM is refused rather than left unpatched', () => {
   assert.throws(() => patchLuaFunction(48, Uint8Array.of(0x0b)), /install the pinned wasmoon-lua5.1/);
 });
+
+test('a seed gives the sequence that it gives in Redis', async (context) => {
+  const { call } = await startRedisHarness(context);
+  const source = `local draws = ''
+    for seed = 1001, 1012 do math.randomseed(seed) draws = draws .. math.random(4) end
+    return draws`;
+  assert.equal(parseReply(await call('EVAL', source, '0')), '433221144332');
+});

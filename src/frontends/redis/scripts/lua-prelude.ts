@@ -40,6 +40,36 @@ function _G.tonumber(...)
   return sign == '-' and 2^64 - value or value
 end
 
+-- Redis replaces the C library's generator by rand48, so a seed gives one sequence everywhere. Its 48 bits are kept in two halves.
+local floor, ceil, type, error = math.floor, math.ceil, type, error
+local randomHigh, randomLow = 0, 0
+local function checkInt(value, position, name)
+  local number = tonumber(value or false)
+  if not number then
+    error('bad argument #' .. position .. " to '" .. name .. "' (number expected, got " .. type(value) .. ')', 3)
+  end
+  if not (number > -2^63 and number < 2^63) then return 0 end
+  number = (number < 0 and ceil or floor)(number) % 2^32
+  return number < 2^31 and number or number - 2^32
+end
+function math.randomseed(seed)
+  seed = checkInt(seed, 1, 'randomseed') % 2^32
+  randomHigh, randomLow = floor(seed / 2^8), seed % 2^8 * 2^16 + 0x330e
+end
+function math.random(...)
+  local product = randomLow * 0xece66d + 0xb
+  randomHigh = (randomHigh * 0xece66d + randomLow * 0x5de + floor(product / 2^24)) % 2^24
+  randomLow = product % 2^24
+  local fraction = (randomHigh * 2^7 + floor(randomLow / 2^17)) % 0x7fffffff / 0x7fffffff
+  local count, first, second = rawSelect('#', ...), ...
+  if count == 0 then return fraction end
+  if count > 2 then error('wrong number of arguments', 2) end
+  local lower, upper = 1, checkInt(first, 1, 'random')
+  if count == 2 then lower, upper = upper, checkInt(second, 2, 'random') end
+  if lower > upper then error('bad argument #' .. count .. " to 'random' (interval is empty)", 2) end
+  return floor(fraction * (upper - lower + 1)) + lower
+end
+
 -- The clock does not advance while a script runs.
 os = { clock = function() return 0 end }
 

@@ -15,7 +15,7 @@ import {
 import { murmurHash } from '../../../core/ring/token.ts';
 import { replicaLimits } from '../../../replica/replica-limits.ts';
 import { SimRandom } from '../../../sim/kernel/sim-random.ts';
-import { healthyLink } from '../../../sim/network/link-conditions.ts';
+import { injectFaults } from '../../../../test/support/sim/inject-faults.ts';
 import { seedSweep } from '../../../../test/support/sweeps.ts';
 
 const reading = `EVAL "return redis.call('MGET', unpack(KEYS))"`;
@@ -102,27 +102,6 @@ test('a script sees a lock until a majority of the clocks is known to have passe
     while ((await send(1, 'GET lock'))[0] !== null) await world.sleep(0.05 * second);
     assert.deepEqual(await send(1, `${reading} 2 lock other`), [['ada', null]]);
   }));
-
-/** Until `isDone`, slows down or cuts a link, or restarts a node. */
-async function injectFaults(
-  { world, cluster, nodes }: Harness,
-  random: SimRandom,
-  isDone: () => boolean,
-): Promise<void> {
-  while (!isDone()) {
-    const [from, to, fault] = [random.pick(nodes), random.pick(nodes), random.below(8)];
-    if (fault === 0) kill(from);
-    else if (fault < 4) cluster.network.block(from.id, to.id);
-    else
-      cluster.network.setLink(from.id, to.id, {
-        ...healthyLink,
-        delayMicrosMax: random.between(1_000, 20_000),
-      });
-    await world.sleep(random.below(0.3 * second));
-    cluster.network.heal();
-    if (fault === 0) await cluster.startAll(10 * second, [from]);
-  }
-}
 
 for (const seed of seedSweep(Number(process.env['SEEDS'] ?? 3))) {
   test(`under faults, reading scripts see whole transactions, and never go back in time: seed ${seed} [slow]`, () =>

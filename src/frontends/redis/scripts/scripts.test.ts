@@ -330,25 +330,25 @@ test('pipelined scripts on one key group are batched in order, and a stopped scr
 test('SCAN in a script lists the keys of its group, page by page', async (context) => {
   const { call } = await startRedisHarness(context, { groups: ['{}', 'bull:'] });
   await call('SET', 'other', 'x');
-  for (const job of [1, 2, 3, 4, 5]) await call('HSET', `bull:mails:${job}`, 'data', 'x');
-  await call('SET', 'bull:mails:id', '5');
+  for (const job of [1, 2, 3, 4, 5]) await call('HSET', `bull:{mails}:${job}`, 'data', 'x');
+  await call('SET', 'bull:{mails}:id', '5');
   // Like Bull, remove jobs by a pattern while adding another job.
   const remove = `
-    redis.call('HSET', 'bull:mails:6', 'data', 'x')
-    local page = redis.call('SCAN', ARGV[1], 'MATCH', 'bull:mails:*', 'COUNT', 2, 'TYPE', 'hash')
+    redis.call('HSET', 'bull:{mails}:6', 'data', 'x')
+    local page = redis.call('SCAN', ARGV[1], 'MATCH', 'bull:{mails}:*', 'COUNT', 2, 'TYPE', 'hash')
     for _, key in ipairs(page[2]) do redis.call('DEL', key) end
     return {page[1], #page[2]}`;
   const removed: number[] = [];
   let cursor = '0';
   do {
-    const [, , next = '', count = ''] = (await call('EVAL', remove, '1', 'bull:mails:id', cursor)).split(
+    const [, , next = '', count = ''] = (await call('EVAL', remove, '1', 'bull:{mails}:id', cursor)).split(
       '\r\n',
     );
     removed.push(Number(count.slice(1)));
     cursor = next;
   } while (cursor !== '0');
   assert.deepEqual(removed, [2, 2, 2, 0]);
-  assert.equal(await call('EXISTS', 'bull:mails:id', 'bull:mails:1', 'bull:mails:5'), ':1\r\n');
+  assert.equal(await call('EXISTS', 'bull:{mails}:id', 'bull:{mails}:1', 'bull:{mails}:5'), ':1\r\n');
 });
 
 test('a read-only script sees the writes sent before it, and none sent after it', async (context) => {

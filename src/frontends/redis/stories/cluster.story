@@ -1,6 +1,10 @@
 # cluster-mode clients get slots that spread their keys over the live nodes
 
 CLUSTER SLOTS
+    -ERR This instance has cluster support disabled for this connection: put cluster-mode in its name, or use a standalone client
+CLIENT SETNAME cluster-mode
+    +OK
+CLUSTER SLOTS
     *4
     *3
     :0
@@ -168,16 +172,3 @@ CLUSTER MEET 127.0.0.1 9004
 CLUSTER HELP
     *1
     +CLUSTER SLOTS | SHARDS | NODES | INFO | MYID | MYSHARDID | KEYSLOT key | COUNTKEYSINSLOT slot | GETKEYSINSLOT slot count | REPLICAS node-id
-
-# Two clients would enter cluster mode automatically, and lose features there.
-
-CLIENT SETINFO LIB-NAME SE.Redis
-    +OK
-CLUSTER NODES
-    -ERR This instance has cluster support disabled
-CLIENT SETINFO LIB-NAME other
-    +OK
-CLIENT SETNAME redisinsight-browser-658a47c1
-    +OK
-CLUSTER INFO
-    -ERR This instance has cluster support disabled

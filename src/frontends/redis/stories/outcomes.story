@@ -4,7 +4,7 @@ writes unknown
 SET a b
     -UNKNOWN outcome unknown: 1 of the required 2 replicas acknowledged the write within 2000 ms; it may still take effect.
 MSET a 1 b 2
-    -UNKNOWN outcome unknown: 1 of the required 2 replicas acknowledged the write within 2000 ms; it may still take effect. (0 of 2 keys are known to be set)
+    -UNKNOWN outcome unknown: 1 of the required 2 replicas acknowledged the write within 2000 ms; it may still take effect.
 DEL a
     -UNKNOWN outcome unknown: 1 of the required 2 replicas acknowledged the write within 2000 ms; it may still take effect.
 

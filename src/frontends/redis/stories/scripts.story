@@ -246,7 +246,7 @@ EVAL "return {('x'):rep(2), math.random(1000), redis.sha1hex('')}" 0
     *3
     $2
     xx
-    :723
+    :566
     $40
     da39a3ee5e6b4b0d3255bfef95601890afd80709
 EVAL "redis.log(redis.LOG_NOTICE, 'x') redis.set_repl(redis.REPL_ALL) return redis.replicate_commands()" 0

@@ -289,7 +289,7 @@ OBJECT ENCODING nothing
     $-1
 clock +7s
 OBJECT IDLETIME a
-    :7
+    -ERR idle time not tracked: this store does not record reads
 OBJECT REFCOUNT a
     :1
 OBJECT FREQ a

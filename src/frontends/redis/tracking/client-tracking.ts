@@ -182,11 +182,21 @@ export class ClientTracking implements KeyChangeListener {
     return this.#runTracked(client, { readKeys, writeKeys }, run);
   }
 
-  async #runTracked(
+  /** Runs a merge of a client's writes (pipeline/scheduler.ts), which read no key for the client. */
+  runMerge<Result>(
+    client: TrackedClient,
+    writeKeys: readonly Buffer[],
+    run: () => Promise<Result>,
+  ): Promise<Result> {
+    if (this.#clients.get(client)?.isNoLoop !== true) return run();
+    return this.#runTracked(client, { readKeys: [], writeKeys }, run);
+  }
+
+  async #runTracked<Result>(
     client: TrackedClient,
     { readKeys, writeKeys }: { readonly readKeys: readonly Buffer[]; readonly writeKeys: readonly Buffer[] },
-    run: () => Reply | Promise<Reply>,
-  ): Promise<Reply> {
+    run: () => Result | Promise<Result>,
+  ): Promise<Result> {
     const writesInFlight = this.#clients.get(client)?.writesInFlight ?? [];
     const storedWriteKeys = writeKeys.map((key) => toMapKey(client.toStoredKey(key)));
     if (readKeys.length > 0) await this.#subscribe();

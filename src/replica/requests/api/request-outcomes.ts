@@ -55,6 +55,10 @@ export interface RequestOptions {
   readonly timeline?: RequestTimeline | undefined;
   /** If set, reads the record stored under this exact key, even if the key's value has moved into a key group. */
   readonly isRawRecord?: true;
+  /** Asks for the `moment` of a read's outcome. */
+  readonly needsMoment?: true;
+  /** Lets a snapshot of keys that keep changing miss the order between separate writes. It still shows no transaction in part. */
+  readonly isolation?: 'read atomic' | undefined;
   /** Asked before a large record is fetched. If it is absent, every record is fetched. */
   readonly memory?: ReadMemoryBudget | undefined;
 }
@@ -118,6 +122,8 @@ export type ReadOutcome =
       readonly record?: StoredRecord;
       /** The B+tree pages of the value, if it is a large collection in a key group; see `NodeApi.pagesOf`. */
       readonly pages?: TreePages | undefined;
+      /** Outcomes with the same `moment` were all current at one instant. */
+      readonly moment?: symbol | undefined;
       /** The number of replies on which this outcome is based. */
       readonly answered: number;
       readonly required: number;
@@ -129,6 +135,7 @@ export type ReadOutcome =
       readonly fingerprint: VersionFingerprint | undefined;
       /** The stored record of the tombstone or expired version, if available. */
       readonly record?: StoredRecord | undefined;
+      readonly moment?: symbol | undefined;
       readonly answered: number;
       readonly required: number;
     }

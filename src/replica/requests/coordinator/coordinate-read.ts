@@ -14,7 +14,7 @@
  */
 
 import type { NodeId } from '../../../core/config.ts';
-import { Fingerprints } from '../../../core/record/fingerprint.ts';
+import { Fingerprints, packTokens } from '../../../core/record/fingerprint.ts';
 import { compareTimes } from '../../../core/clock/hybrid-logical-clock.ts';
 import { limits } from '../../../core/limits.ts';
 import { featureLevels } from '../../../core/ring/cluster-level.ts';
@@ -73,11 +73,13 @@ class FoundRecord {
   readonly record: StoredRecord;
   readonly answered: number;
   readonly required: number;
+  readonly moment: symbol | undefined;
 
-  constructor(record: StoredRecord, answered: number, required: number) {
+  constructor(record: StoredRecord, answered: number, required: number, moment: symbol | undefined) {
     this.record = record;
     this.answered = answered;
     this.required = required;
+    this.moment = moment;
   }
 
   get version(): Version {
@@ -103,6 +105,9 @@ class CoordinatedReads {
   /** True once every read has been answered, except the reads that are being reconciled. */
   #isAnswered = false;
   #hasLargeRecord: boolean;
+  /** True until `start` returns. A peer's reply arrives later. */
+  #isStarting = true;
+  #hasLocalReplyFromStart = false;
 
   constructor(nodeContext: NodeContext, readRepair: ReadRepair, batch: ReadBatch) {
     this.#nodeContext = nodeContext;
@@ -126,6 +131,7 @@ class CoordinatedReads {
 
   start(): void {
     this.#fanOut.start(this.#batch.r, 'fingerprints');
+    this.#isStarting = false;
     this.#reconcileIfExhausted();
   }
 
@@ -244,6 +250,7 @@ class CoordinatedReads {
 
   #onFingerprints(from: NodeId, fingerprints: Fingerprints): void {
     const { strict, replicaSet, reads, r } = this.#batch;
+    if (this.#isStarting && from === this.#nodeContext.config.id) this.#hasLocalReplyFromStart = true;
     const isCounted = voteWeight(replicaSet, from, strict) === jointVote;
     const expected = (this.#firstFingerprints ??= fingerprints);
     for (let index = 0; index < reads.length; index++) {
@@ -287,15 +294,34 @@ class CoordinatedReads {
     else this.#fanOut.stop();
     const answeredCount = reads.length - (this.#detachedIndexes?.size ?? 0);
     if (answeredCount > 0) observer.count('gets.answered', answeredCount);
+    const moment = this.#findMoment(fingerprints);
     let index = -1;
     for (const read of reads) {
       index++;
       if (this.#isDetached(index)) continue;
       const record = records[index];
-      const outcome = this.#toOutcome(record, nowMs);
-      if (record?.isIntent === true) this.#deliver(read, outcome);
-      else onOutcome(read, outcome);
+      // The value of an intent depends on a later read, so it has no moment.
+      if (record?.isIntent === true) this.#deliver(read, this.#toOutcome(record, nowMs, undefined));
+      else onOutcome(read, this.#toOutcome(record, nowMs, moment?.(index)));
     }
+  }
+
+  /**
+   * Rule T8 in docs/internals/consensus.md. A peer reads all its fingerprints in one step. If this node held the same version before that
+   * step and still does, then a quorum of two held exactly this version during the step. Returns a function from the index of a read to
+   * its moment.
+   */
+  #findMoment(fingerprints: Fingerprints): ((index: number) => symbol | undefined) | undefined {
+    const { reads, replicaSet, isRefetch } = this.#batch;
+    // The request of a refetch is not held back by `rpc.batch`, so the peer may read before this node does.
+    if (!this.#hasLocalReplyFromStart || isRefetch === true) return undefined;
+    if (this.#replyCount > 2 || replicaSet.isMoving) return undefined;
+    if (!reads.some(({ options }) => options?.needsMoment === true)) return undefined;
+    const current = this.#nodeContext.replica.reads.fingerprints(packTokens(reads));
+    if (current instanceof Promise) return undefined;
+    const moment = Symbol('moment');
+    return (index) =>
+      current.isAuthoritative(index) && current.equalsAt(index, fingerprints) ? moment : undefined;
   }
 
   /** Delivers the outcome of a read. If the read found a transaction's write intent, resolves the intent first. */
@@ -307,14 +333,14 @@ class CoordinatedReads {
     );
   }
 
-  #toOutcome(record: StoredRecord | undefined, nowMs: number): ReadOutcome {
+  #toOutcome(record: StoredRecord | undefined, nowMs: number, moment: symbol | undefined): ReadOutcome {
     const required = this.#batch.r;
     const answered = this.#replyCount;
-    if (record === undefined) return { kind: 'missing', fingerprint: undefined, answered, required };
+    if (record === undefined) return { kind: 'missing', fingerprint: undefined, answered, required, moment };
     if (readsAsDeleted(record, nowMs)) {
-      return { kind: 'missing', fingerprint: record.version, record, answered, required };
+      return { kind: 'missing', fingerprint: record.version, record, answered, required, moment };
     }
-    return new FoundRecord(record, answered, required);
+    return new FoundRecord(record, answered, required, moment);
   }
 
   /** Repairs a node that replied late with an older version. If the node replied "unknown", anti-entropy repairs it instead. */

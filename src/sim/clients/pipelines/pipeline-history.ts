@@ -4,8 +4,12 @@ import type { MixedOperation } from '../mixed-history.ts';
 
 /** The classes of requests that the ordering rules distinguish. */
 export type RequestKind =
-  /** A read, plain write or atomic update of one key. */
+  /** A read of one key, or a write that is ordered only on its own key. */
   | 'command'
+  /** The simple writes: `SET`, an atomic update such as `APPEND`, and `DEL`, each of one key. */
+  | 'set'
+  | 'update'
+  | 'delete'
   /** A write that can wake a blocked client, such as `RPUSH`. */
   | 'waking write'
   | 'one-key script'
@@ -15,7 +19,7 @@ export type RequestKind =
   | 'multi-key script'
   /** All commands from `MULTI` to `EXEC`. */
   | 'transaction'
-  /** `MGET`, `MSET` or `DEL` of several keys, which is atomic only per key. */
+  /** `MGET`, `MSET` or `DEL` of several keys. An `MGET` of keys that keep changing is no snapshot. */
   | 'multi-key command'
   | 'publish'
   /** A command that runs alone, such as `WATCH` or `SELECT`. */

@@ -17,6 +17,11 @@ end
 return replies`;
 
 const kindsByCommand: Readonly<Record<string, RequestKind>> = {
+  SET: 'set',
+  APPEND: 'update',
+  SETRANGE: 'update',
+  HSET: 'update',
+  DEL: 'delete',
   RPUSH: 'waking write',
   PUBLISH: 'publish',
   FCALL: 'function',
@@ -119,7 +124,7 @@ export class RecordingConnection {
     return record;
   }
 
-  async #complete(record: PipelinedRequest, { kind, commands, parts, refusal }: Request): Promise<void> {
+  async #complete(record: PipelinedRequest, { commands, parts, refusal }: Request): Promise<void> {
     const cancelTimeout = this.#scheduler.after(defaultTimeoutMicros, () => this.client.close());
     const result = (await this.client.pipeline(commands)).at(-1);
     cancelTimeout();
@@ -128,8 +133,6 @@ export class RecordingConnection {
     record.error = replies.map(findErrorText).find((text) => text !== undefined);
     // A transaction of one command runs as that command, and reports its failure inside the array.
     record.outcome = result === refusal ? 'refused' : classifyReply(parts.length === 1 ? replies[0] : result);
-    // A multi-key command that fails on one key may have written the others.
-    if (kind === 'multi-key command' && record.error !== undefined) record.outcome = 'unknown';
     if (record.outcome === 'acknowledged')
       record.accesses = parts.map(({ access, observe }, index) => ({
         ...access,
