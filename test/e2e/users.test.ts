@@ -92,7 +92,7 @@ describe('a cluster that gets users while it runs', () => {
     const login = { username: 'alice', password: 'secret' };
     const first = new Redis({ host, port: portOf('n1'), ...login });
     const many = new Redis.Cluster([{ host, port: portOf('n1') }], {
-      redisOptions: login,
+      redisOptions: { ...login, connectionName: 'cluster-mode' },
       slotsRefreshTimeout: waitTimeoutMs,
     });
     const second = await createClient({

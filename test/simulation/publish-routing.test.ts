@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { collectPushes } from '../support/redis/simulated-redis.ts';
-import { second } from '../support/replica/sim-harness.ts';
+import { kill, second } from '../support/replica/sim-harness.ts';
 import { withCountedCluster, type CountedCluster } from '../support/sim/counted-cluster.ts';
 
 /** Runs a story once the first node knows that no other has a subscriber. */
@@ -104,5 +104,23 @@ test('a script that uses the reply of PUBLISH counts the subscribers of all node
     assert.deepEqual(
       pushes.map(({ length }) => length),
       [2, 2, 2],
+    );
+  }));
+
+test('a subscriber gets the first message that is published through a node that has just restarted', () =>
+  withCluster(3, async (counted) => {
+    const { cluster, world } = counted;
+    const [subscriber, node] = [counted.connect(), cluster.nodes[1] ?? assert.fail()];
+    await subscriber.call('SUBSCRIBE news');
+    const pushes = collectPushes(subscriber);
+    kill(node);
+    void node.start();
+    while (node.api === undefined) await world.sleep(100);
+    const publisher = counted.connect(node);
+    await Promise.all(['first', 'second'].map((text) => publisher.call(`PUBLISH news ${text}`)));
+    await world.sleep(second);
+    assert.deepEqual(
+      pushes.map((push) => push.at(-1)),
+      ['first', 'second'],
     );
   }));

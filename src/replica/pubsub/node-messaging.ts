@@ -55,6 +55,7 @@ export function createMessaging(
     floorMs: () => store.status().floorMinMs,
     wasPaused: () => health.wasPaused(clock.monotonicNow()),
     confirmMsMax: config.timing.peerDownAfterMs,
+    hasReachedPeers: () => peers().every((id) => health.statusOf(id) !== undefined),
   });
   const keyWatch = new KeyWatch({
     ...commonOptions,

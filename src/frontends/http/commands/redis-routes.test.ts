@@ -137,8 +137,7 @@ test("a user's token is accepted in the header or in the query", async (t) => {
 
 test('a response format other than JSON is refused', async (t) => {
   const { ask } = await startFrontend(t);
-  const setAs = (format: string) =>
-    ask('POST', '/incr/a', undefined, { 'Upstash-Response-Format': format });
+  const setAs = (format: string) => ask('POST', '/incr/a', undefined, { 'Upstash-Response-Format': format });
   assert.match(JSON.stringify(await setAs('resp2')), /^\[400,.*Upstash-Response-Format/);
   assert.deepEqual(await setAs('json'), [200, { result: 1 }]);
 });

@@ -159,7 +159,7 @@ test('a transaction is aborted if its script cannot be looked up, or if its serv
     for (const machine of harness.nodes) if (down.includes(machine.id)) kill(machine);
     await harness.world.sleep(5 * second);
     const increments = [`INCR ${key}`, `INCR ${key}`];
-    assert.match(String(await transact(client, ...increments, 'SCRIPT FLUSH')), /^-TRYAGAIN/);
+    assert.match(String(await transact(client, 'DBSIZE', ...increments)), /^-NOQUORUM/);
     assert.match(String(await transact(client, ...increments, `EVALSHA ${'f'.repeat(40)} 0`)), /^-NOSCRIPT/);
     assert.deepEqual(await transact(client, ...increments), [1, 2]);
   }));
