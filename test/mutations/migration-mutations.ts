@@ -119,6 +119,14 @@ export const migrationMutations: readonly Mutation[] = [
     tests: ['src/tools/redis-migration/follower.test.ts'],
   },
   {
+    name: 'migration-keeps-keys-of-busy-queues',
+    guarantee: "a first sync keeps a foreign key although the server's key is deleted during the comparison",
+    file: 'src/tools/redis-migration/compare-stores.ts',
+    find: "if (!expected.exists) return 'extra';",
+    replace: "if (!expected.exists) return 'none';",
+    tests: ['src/tools/redis-migration/follower.test.ts'],
+  },
+  {
     name: 'migration-keeps-foreign-keys',
     guarantee: 'a first sync deletes no key that it has not written',
     file: 'src/tools/redis-migration/extra-keys.ts',

@@ -5,7 +5,7 @@
 
 import { forEachConcurrently } from '../retrying-client.ts';
 import type { CheckpointStore } from './checkpoint-store.ts';
-import { hasOtherValue } from './compare-stores.ts';
+import { findConflict, type Conflict } from './compare-stores.ts';
 import type { DatabaseClients } from './database-clients.ts';
 import { KeySource } from './key-source.ts';
 import type { NodeClients } from './node-clients.ts';
@@ -23,22 +23,26 @@ export interface Sides {
 /** Lists the colliding keys of the scope: the foreign keys that have another value on the server. */
 export async function listCollisions(sides: Sides): Promise<readonly RedisKey[]> {
   const collisions: RedisKey[] = [];
-  for await (const keys of scanClusterKeys(sides.node, sides.server.scope))
-    collisions.push(...(await selectCollisions(await sides.checkpointStore.selectForeign(keys), sides)));
+  for await (const keys of scanClusterKeys(sides.node, sides.server.scope)) {
+    const foreignKeys = await sides.checkpointStore.selectForeign(keys);
+    collisions.push(...(await selectConflicts(foreignKeys, sides)).collisions);
+  }
   return collisions;
 }
 
-export async function selectCollisions(
+/** Each key gets one verdict. So a key that the server keeps creating and deleting, such as a queue, is either extra or a collision. */
+export async function selectConflicts(
   foreignKeys: readonly RedisKey[],
   { server, node }: Sides,
-): Promise<readonly RedisKey[]> {
+): Promise<{ readonly extraKeys: readonly RedisKey[]; readonly collisions: readonly RedisKey[] }> {
   const source = new KeySource(server);
   const missing = new Set(await source.findMissing(foreignKeys));
-  const collisions = new Set<RedisKey>();
+  const conflicts = new Map<RedisKey, Conflict>();
   await forEachConcurrently(foreignKeys, async (key) => {
-    if (!missing.has(key) && (await hasOtherValue(key, { source, cluster: node }))) collisions.add(key);
+    conflicts.set(key, missing.has(key) ? 'extra' : await findConflict(key, { source, cluster: node }));
   });
-  return foreignKeys.filter((key) => collisions.has(key));
+  const select = (kind: Conflict): RedisKey[] => foreignKeys.filter((key) => conflicts.get(key) === kind);
+  return { extraKeys: select('extra'), collisions: select('collision') };
 }
 
 /** The code of each function library, by name. Empty if the server has no functions, or does not show them to this user. */

@@ -119,16 +119,22 @@ export async function compareStores(options: CompareOptions): Promise<Comparison
   return { equal: comparedCount - mismatches.length, different: different.length, inconclusive };
 }
 
-/** Whether both stores have the key, with different values. Expiry times are ignored. */
-export async function hasOtherValue(key: RedisKey, { source, cluster }: Stores): Promise<boolean> {
+/** `none`: copying the key would not change a value in the cluster. `extra`: the server lacks the key. */
+export type Conflict = 'none' | 'extra' | 'collision';
+
+/** Compares the values of a key. Expiry times are ignored. */
+export async function findConflict(key: RedisKey, { source, cluster }: Stores): Promise<Conflict> {
   try {
     const [expected, actual] = await readBothStates(key, { source, cluster });
-    const isEqual = expected.contentType === actual.contentType && expected.hash === actual.hash;
-    return expected.exists && actual.exists && !isEqual;
+    if (!actual.exists) return 'none';
+    if (!expected.exists) return 'extra';
+    return expected.contentType === actual.contentType && expected.hash === actual.hash
+      ? 'none'
+      : 'collision';
   } catch (error) {
-    if (error instanceof KeyMovedError) return false;
+    if (error instanceof KeyMovedError) return 'none';
     // A value that cannot be decoded is not known to be equal.
-    if (error instanceof StoreError) return true;
+    if (error instanceof StoreError) return 'collision';
     throw error;
   }
 }

@@ -7,7 +7,7 @@
 import { CommandFailure } from '../../program/command-failure.ts';
 import { printDiagnostic } from '../../program/terminal.ts';
 import type { FollowerCheckpoint } from './checkpoint-store.ts';
-import { fetchLibraries, formatKeyList, scopeAdvice, selectCollisions, type Sides } from './collisions.ts';
+import { fetchLibraries, formatKeyList, scopeAdvice, selectConflicts, type Sides } from './collisions.ts';
 import type { KeySource } from './key-source.ts';
 import { scanClusterKeys } from './scan-keys.ts';
 import { decodeKeyId, encodeKeyId, formatKey, librariesKey, type RedisKey } from './store-keys.ts';
@@ -129,19 +129,13 @@ export class ExtraKeyFinder {
     const collisions: RedisKey[] = [];
     for await (const page of scanClusterKeys(node, source.scope)) {
       const keys = page.filter(({ database }) => databases.has(database));
-      const missing = new Set(await source.findMissing(keys));
-      const foreignKeys = checksForeign ? await checkpointStore.selectForeign(keys) : [];
-      for (const key of this.#hasInheritedExtras
-        ? missing
-        : foreignKeys.filter((foreign) => missing.has(foreign)))
+      const foreignKeys = new Set(checksForeign ? await checkpointStore.selectForeign(keys) : []);
+      const conflicts = await selectConflicts([...foreignKeys], this.#options);
+      const missing = await source.findMissing(keys.filter((key) => !foreignKeys.has(key)));
+      for (const key of [...conflicts.extraKeys, ...(this.#hasInheritedExtras ? missing : [])])
         this.foreignIds.add(encodeKeyId(key));
-      extraKeys.push(...missing);
-      collisions.push(
-        ...(await selectCollisions(
-          foreignKeys.filter((key) => !missing.has(key)),
-          this.#options,
-        )),
-      );
+      extraKeys.push(...conflicts.extraKeys, ...missing);
+      collisions.push(...conflicts.collisions);
     }
     this.#hasInheritedExtras = false;
     return { extraKeys, collisions };

@@ -12,9 +12,10 @@ import { RetryingClient } from '../retrying-client.ts';
 import { compareStores } from './compare-stores.ts';
 import { DatabaseClients } from './database-clients.ts';
 import { toClusterExpiry, follow, type FollowResult } from './follower.ts';
+import { KeySource } from './key-source.ts';
 import { NodeClients } from './node-clients.ts';
 import type { RedisServer } from './redis-client.ts';
-import { formatKey } from './store-keys.ts';
+import { formatKey, type RedisKey } from './store-keys.ts';
 
 interface FollowerHandle {
   /** The progress that the follower shows. */
@@ -155,6 +156,20 @@ test('a first sync names the keys that it would replace or delete, and writes no
   const { stop, shown } = startFollower(t, server, cluster, true, true);
   await until(() => shown() !== '');
   assert.partialDeepStrictEqual(await stop(), { copiedCount: 2, deletedCount: 1 });
+});
+
+test('a first sync keeps a key of the cluster although the server deletes its own during the comparison', async (t) => {
+  const [server, cluster] = await bothSides(t);
+  await cluster.request('PUT', '/kv/celery', { body: 'live' });
+  await server.write('SET', 'celery', 'other');
+  const findMissing = Reflect.get(KeySource.prototype, 'findMissing');
+  t.mock.method(KeySource.prototype, 'findMissing', async function (this: KeySource, keys: RedisKey[]) {
+    const missing = await findMissing.call(this, keys);
+    if (missing.length < keys.length) await server.write('DEL', 'celery');
+    return missing;
+  });
+  const { refused } = await syncOnce(startFollower(t, server, cluster, false));
+  assert.deepEqual([valueIn(cluster, 'celery'), [...refused.keys()]], ['live', ['0/celery']]);
 });
 
 test('a key of another application is neither replaced when the server creates it later, nor deleted by a later run [slow]', async (t) => {
