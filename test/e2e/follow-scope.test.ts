@@ -108,6 +108,8 @@ test('applications move one at a time', { skip: withoutReferenceRedis() }, async
       await cluster.call(database, 'RPUSH celery later');
       await cluster.call(database, 'DEL done s[h]*p:done');
     }
+    // A mistyped scope has no keys in the cluster, so its file would only empty the server's.
+    await assert.rejects(rollBack({ ...second, address: 'mistyped' }, '--db 3:4'), /The export has no keys/);
     await rollBack(first, firstScope);
     await rollBack(second, '--db 0:3');
     assert.deepEqual(await first.call(0, 'LRANGE celery 0 -1'), ['first', 'later']);

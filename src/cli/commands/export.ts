@@ -150,6 +150,10 @@ async function runExport(task: LongTask, file: string | undefined, options: Expo
     throw new CommandFailure(
       'Keys may be missing from the export, and loading it would delete them in Redis.',
     );
+  if (options.replace === true && from === undefined && keyCount + failedCount === 0)
+    throw new CommandFailure(
+      'The export has no keys, so loading it would only delete keys in Redis. Check --db and --prefix.',
+    );
   if (failedCount > 0)
     throw new CommandFailure(`${failedCount} keys could not be read, and are not in the export.`);
 }
