@@ -24,9 +24,8 @@ export async function isEqualInCluster(
 ): Promise<boolean> {
   const storedParts: ValuePart[] = [];
   try {
-    await exportKey(client, key, (part) => {
-      storedParts.push(part);
-      return Promise.resolve();
+    await exportKey(client, key, async (readParts) => {
+      for await (const part of readParts) storedParts.push(part);
     });
     return isDeepStrictEqual(listContent(parts), listContent(storedParts));
   } catch (error) {

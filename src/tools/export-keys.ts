@@ -63,7 +63,8 @@ export interface ExportResult {
 }
 
 export async function exportKeys(options: ExportOptions): Promise<ExportResult> {
-  const { client, task, prefix, onRefused, write } = options;
+  const { client, task, prefix, onRefused } = options;
+  const write = keepPartsTogether(options.write);
   let keyCount = 0;
   let isPartial = false;
   let wasMigrating = await isMigratingKeys(client);
@@ -94,6 +95,25 @@ export async function exportKeys(options: ExportOptions): Promise<ExportResult> 
     task.progress(Number.parseInt(next.slice(0, 8), 16) / 2 ** 32, () => `${keyCount} keys`);
     if (task.isInterrupted) return { keyCount, isPartial, wasMigrating, next };
   }
+}
+
+/** Takes all parts of one key. */
+type WriteParts = (parts: AsyncGenerator<ExportedPart>) => Promise<void>;
+
+/** Writes no other key between the parts of a collection, or after one that could not be finished. */
+function keepPartsTogether(write: ExportOptions['write']): WriteParts {
+  let largeWrite: Promise<void> | undefined;
+  const writeLarge = async (first: ExportedPart, others: AsyncIterable<ExportedPart>): Promise<void> => {
+    await write(first);
+    for await (const part of others) await write(part);
+    largeWrite = undefined;
+  };
+  return async (parts) => {
+    const first = await parts.next();
+    if (first.done === true) return;
+    for (let other = largeWrite; other !== undefined; other = largeWrite) await other;
+    await (first.value.isLast ? write(first.value) : (largeWrite = writeLarge(first.value, parts)));
+  };
 }
 
 async function isMigratingKeys(client: RetryingClient): Promise<boolean> {
@@ -138,12 +158,12 @@ const attemptsMax = 5;
 export async function exportKey(
   client: RetryingClient,
   key: Uint8Array,
-  write: ExportOptions['write'],
+  write: WriteParts,
 ): Promise<boolean> {
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     let etag: string | undefined;
     const filter = new ExpiredFieldFilter();
-    await using spool = new PartSpool();
+    await using spool = new PartSpool<ExportedPart>();
     for (let firstIndex = 0; ;) {
       const reply = await readPart(client, key, { firstIndex, etag });
       if (reply.status === 404 && firstIndex === 0) return false;
@@ -159,7 +179,7 @@ export async function exportKey(
       ))
         await spool.add(part);
       if (isLast) {
-        for await (const part of spool.parts()) await write(part);
+        await write(spool.parts());
         return filter.hasContent;
       }
       firstIndex = Number(lastIndex) + 1;

@@ -1,13 +1,15 @@
 /** Imports the entries of a file, several at a time. An entry that cannot be written is reported and skipped. */
 
+import { equalBytes } from '../core/bytes/bytes.ts';
 import { StoreError } from '../core/errors.ts';
 import { murmurHash } from '../core/ring/token.ts';
 import { kindByContentType } from '../frontends/values/collection-codec.ts';
 import { CommandFailure } from '../program/command-failure.ts';
-import { parseLine } from './json-line.ts';
+import { parseLine, parsePlace } from './json-line.ts';
 import { BoundedNumberSet } from './bounded-number-set.ts';
 import { isEqualInCluster } from './denied-admin-key.ts';
 import type { LongTask } from './long-task.ts';
+import { PartSpool } from './part-spool.ts';
 import { forEachConcurrently, KeyRefusedError, type RetryingClient } from './retrying-client.ts';
 import {
   AdminKeyDeniedError,
@@ -104,11 +106,53 @@ async function addEntries(run: ImportRun, { entries, from, task }: ImportOptions
   }
 }
 
-/** Converts JSON lines in the export format to import entries. */
+/** A large collection whose last line has not been read yet. */
+interface UnfinishedCollection {
+  readonly key: Uint8Array;
+  /** The number of its first line. */
+  readonly number: number;
+  readonly spool: PartSpool<{ readonly number: number; readonly isLast: boolean }>;
+}
+
+/** Converts JSON lines in the export format to import entries. A large collection is refused as a whole if its last line is missing. */
 export async function* toImportEntries(lines: AsyncIterable<InputLine>): AsyncGenerator<ImportEntry> {
-  for await (const { number, bytes } of lines) {
-    yield { number, bytes: bytes.length, name: () => `Line ${number}`, parse: () => parseLine(bytes) };
+  let unfinished: UnfinishedCollection | undefined;
+  try {
+    for await (const { number, bytes } of lines) {
+      // Most lines are whole values, and need not be parsed twice.
+      const place = unfinished !== undefined || bytes.includes('"more"') ? parsePlace(bytes) : undefined;
+      if (unfinished !== undefined && (place?.isFirst !== false || !equalBytes(place.key, unfinished.key))) {
+        yield refuseUnfinished(unfinished);
+        await unfinished.spool[Symbol.asyncDispose]();
+        unfinished = undefined;
+      }
+      if (place?.isLast === false) {
+        unfinished ??= { key: place.key, number, spool: new PartSpool() };
+        await unfinished.spool.add({ number, value: bytes, isLast: false });
+        continue;
+      }
+      if (unfinished !== undefined) {
+        for await (const part of unfinished.spool.parts()) yield toLineEntry(part.number, part.value);
+        await unfinished.spool[Symbol.asyncDispose]();
+        unfinished = undefined;
+      }
+      yield toLineEntry(number, bytes);
+    }
+    if (unfinished !== undefined) yield refuseUnfinished(unfinished);
+  } finally {
+    await unfinished?.spool[Symbol.asyncDispose]();
   }
+}
+
+function toLineEntry(number: number, line: Uint8Array): ImportEntry {
+  return { number, bytes: line.length, name: () => `Line ${number}`, parse: () => parseLine(line) };
+}
+
+function refuseUnfinished({ number }: UnfinishedCollection): ImportEntry {
+  const parse = (): never => {
+    throw new StoreError('BAD_REQUEST', 'this collection lacks its last line, so none of it was imported');
+  };
+  return { number, bytes: 0, name: () => `Line ${number}`, parse };
 }
 
 interface ParsedEntry extends Pick<ImportEntry, 'number' | 'name'> {

@@ -5,7 +5,7 @@
  *
  * A key or value that is not text is in `key_base64` or `value_base64`. A Redis collection is in the field `hash`, `set`, `sorted_set`,
  * `list` or `stream`, in the same JSON form as in the HTTP API, and keeps its type on import. A large collection spans several lines:
- * `first` is the number of elements on its earlier lines.
+ * `first` is the number of elements on its earlier lines, and all lines but the last have `"more":true`.
  *
  * A hash whose fields expire has `field_expires_at_ms`. If all of its fields expire, `last_field_expires_at_ms` says when the last
  * field expires.
@@ -36,10 +36,13 @@ const colon = /\s*:/y;
 const kindByField = { hash: 'hash', set: 'set', sorted_set: 'zset', list: 'list', stream: 'stream' } as const;
 const fieldNames = [
   ...['key', 'key_base64', 'value', 'value_base64', ...Object.keys(kindByField)],
-  ...['content_type', 'expires_at_ms', 'field_expires_at_ms', 'last_field_expires_at_ms', 'version', 'first'],
+  ...['content_type', 'expires_at_ms', 'field_expires_at_ms', 'last_field_expires_at_ms', 'version'],
+  ...['first', 'more'],
 ];
 
-export function formatLine(entry: KeyVersion & { readonly value: Uint8Array }): string {
+export function formatLine(
+  entry: KeyVersion & { readonly value: Uint8Array; readonly isLast?: boolean },
+): string {
   const { value, contentType = '', expiresAtMs = 0, version, firstIndex = 0 } = entry;
   const collection = decodeCollection({ value, contentType });
   const hash = collection?.kind === 'hash' ? collection : undefined;
@@ -53,6 +56,7 @@ export function formatLine(entry: KeyVersion & { readonly value: Uint8Array }): 
     ...(keyExpiryMs === expiresAtMs ? [] : [formatField('last_field_expires_at_ms', expiresAtMs)]),
     ...(version === undefined ? [] : [formatField('version', version)]),
     ...(firstIndex === 0 ? [] : [formatField('first', firstIndex)]),
+    ...(entry.isLast === false ? ['"more":true'] : []),
   ];
   return `{${fields.join(',')}}\n`;
 }
@@ -76,6 +80,20 @@ export function parseLine(line: Uint8Array): KeyVersion {
     version,
     firstIndex,
   };
+}
+
+/** The place of a line among those of its key. Undefined if the line is invalid. */
+export function parsePlace(
+  line: Uint8Array,
+): { readonly key: Uint8Array; readonly isFirst: boolean; readonly isLast: boolean } | undefined {
+  try {
+    const fields = parseFields(line);
+    const { key } = parseIdentity(fields);
+    return { key, isFirst: (fields.get('first') ?? 0) === 0, isLast: fields.get('more') !== true };
+  } catch (error) {
+    if (error instanceof StoreError) return undefined;
+    throw error;
+  }
 }
 
 export interface KeyAndVersion {

@@ -19,7 +19,7 @@ import { TreePages, withPages } from '../replica/pages/tree-pages.ts';
 import { readManifest } from './backup/backup-manifest.ts';
 import { exportKeys } from './export-keys.ts';
 import { toImportEntries, importKeys, type ImportResult } from './import-keys.ts';
-import { formatLine } from './json-line.ts';
+import { formatLine, parseLine } from './json-line.ts';
 import { LongTask } from './long-task.ts';
 import { mergeBackup } from './backup/merge-backup.ts';
 import { RetryingClient } from './retrying-client.ts';
@@ -139,7 +139,10 @@ test('large collections are exported in parts and imported unchanged, even if th
   target.node.wallMs += 3_600_000;
   assert.equal(lines.length, 2 * collections.length + 1);
   // Interrupted in the middle, and then started again.
-  await imported(target, lines.slice(0, lines.length / 2));
+  await imported(
+    target,
+    lines.filter((line) => !line.includes('"first":')).map((line) => line.replace(',"more":true', '')),
+  );
   const { counts } = await imported(target, lines);
   assert.equal(counts.refused, 0, errors.join());
   for (const value of collections)
@@ -182,6 +185,37 @@ test('no part of a collection is exported if it is deleted before its last part 
     },
   );
   assert.deepEqual(await exported(source, 0), []);
+});
+
+test('an export that is cut off imports no part of a collection [slow]', async (t) => {
+  const source = await start(t);
+  const lists = ['a', 'b'].map((name) => new List([...numbers, ...numbers].map((number) => name + number)));
+  for (const [index, list] of lists.entries()) {
+    const mutation = toStored(list, 0);
+    assert.ok('trees' in mutation);
+    await source.node.update({
+      key: Buffer.from(`${index}`),
+      decide: () => ({ mutation, result: undefined }),
+    });
+  }
+  const lines = await exported(source, 2);
+  const keys = lines.map((line) => Buffer.from(parseLine(Buffer.from(line)).key).toString());
+  assert.match(keys.join(''), /^(?:000111|111000)$/);
+  const [head = '', middle = '', end = '', ...other] = lines;
+  for (const [input, expectedKeys] of [
+    [[head], []],
+    [[head, middle], []],
+    [[head, middle, end.slice(0, 100)], []],
+    [[head, ...other], keys.slice(-1)],
+  ] as const) {
+    const target = await start(t);
+    await imported(target, input);
+    assert.deepEqual(
+      ['0', '1'].filter((key) => target.node.records.has(key)),
+      expectedKeys,
+    );
+    assert.match(errors.join(), /lacks its last line/);
+  }
 });
 
 test('each part but the last asks the replicas to keep the version', async (t) => {

@@ -1,5 +1,5 @@
 /**
- * Holds the parts of a large collection until all have been read, so that an export never contains only some of them. The values wait in a
+ * Holds the parts of a large collection until all have been read, so that only some of them are never exported or imported. They wait in a
  * temporary file. It is unlinked as soon as it is open, so the OS removes it even if this process crashes.
  */
 
@@ -10,18 +10,19 @@ import { join } from 'node:path';
 
 import { CommandFailure } from '../program/command-failure.ts';
 import { describeCause } from '../program/system-error.ts';
-import type { ExportedPart } from './expired-field-filter.ts';
 
-export class PartSpool implements AsyncDisposable {
-  readonly #spooled: { readonly fields: Omit<ExportedPart, 'value'>; readonly bytes: number }[] = [];
+type Part<Fields> = Fields & { readonly value: Uint8Array };
+
+export class PartSpool<Fields extends { readonly isLast: boolean }> implements AsyncDisposable {
+  readonly #spooled: { readonly fields: Fields; readonly bytes: number }[] = [];
   #file: { readonly handle: FileHandle; readonly path: string } | undefined;
   /** The last part stays in memory, so that a value of one part needs no file. */
-  #lastPart: ExportedPart | undefined;
+  #lastPart: Part<Fields> | undefined;
 
   /** Throws `CommandFailure` if the temporary file cannot be written. */
-  async add(part: ExportedPart): Promise<void> {
+  async add(part: Part<Fields>): Promise<void> {
     if (part.isLast) return void (this.#lastPart = part);
-    const { value, ...fields } = part;
+    const { value } = part;
     try {
       if (this.#file === undefined) {
         const path = join(tmpdir(), `mini-dynamo-spool-${randomUUID()}`);
@@ -35,10 +36,10 @@ export class PartSpool implements AsyncDisposable {
         `Cannot keep a large collection in ${tmpdir()}: ${describeCause(error)}. Set TMPDIR to another folder.`,
       );
     }
-    this.#spooled.push({ fields, bytes: value.length });
+    this.#spooled.push({ fields: { ...part, value: undefined }, bytes: value.length });
   }
 
-  async *parts(): AsyncGenerator<ExportedPart> {
+  async *parts(): AsyncGenerator<Part<Fields>> {
     let position = 0;
     for (const { fields, bytes } of this.#spooled) {
       const value = Buffer.alloc(bytes);

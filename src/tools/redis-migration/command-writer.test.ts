@@ -117,6 +117,30 @@ test('all types come back from the commands that make them, in their databases a
   assert.deepEqual([...(harness.node.records.get('string')?.version.value ?? [])], [0, 255, 10]);
 });
 
+test('a collection of several commands is one transaction, which ends after its expiry', () => {
+  const encode = (collection: Collection): string => {
+    const writer = new CommandWriter();
+    const parts = [...splitIntoChunks(collection)];
+    const commands = parts.map(({ start, ...part }, index) =>
+      writer.encode({
+        key: Buffer.from('k'),
+        ...part,
+        expiresAtMs: 1,
+        firstIndex: start,
+        isLast: index === parts.length - 1,
+      }),
+    );
+    const names = Buffer.concat(commands)
+      .toString('latin1')
+      .matchAll(/^\*\d+\r\n\$\d+\r\n(\w+)/gm);
+    return Array.from(names, ([, name]) => name).join(' ');
+  };
+  const listOf = (length: number): List => new List(Array.from({ length }, () => 'job'));
+  assert.equal(encode(listOf(500)), 'SELECT DEL RPUSH PEXPIREAT');
+  for (const collection of [listOf(501), listOf(12_000), stream])
+    assert.match(encode(collection), /^SELECT MULTI DEL (?:(?:RPUSH|X\w+) )+PEXPIREAT EXEC$/);
+});
+
 test('function libraries become the commands that load them', async (t) => {
   const harness = await startRedisHarness(t);
   const code = "#!lua name=limits\nredis.register_function('one', function() return 1 end)";

@@ -1,6 +1,8 @@
 /**
  * Converts keys to the Redis commands that create them, for `redis-cli --pipe`. Each data type is written with the same commands as in
  * Redis' own append-only file. Streams need Redis 7, and expiring hash fields need Redis 7.4 or Valkey 9.
+ *
+ * A collection that needs several commands is one transaction, so that a file which ends early creates no part of it.
  */
 
 import { equalBytes } from '../../core/bytes/bytes.ts';
@@ -28,6 +30,7 @@ interface OpenStream extends Omit<StreamContent, 'entries'> {
   readonly pendingIds: StreamId[];
   /** The ids of the placeholders after the first entry. Earlier ones are trimmed, since `XDEL` would raise the highest deleted id. */
   readonly deletedIds: StreamId[];
+  placeholderCount: number;
 }
 
 export class CommandWriter {
@@ -58,17 +61,20 @@ export class CommandWriter {
     const collection = decodeCollection({ value, contentType });
     const commands: (readonly Arg[])[] = [];
     if (database.index !== this.#database) commands.push(['SELECT', String(database.index)]);
+    let isTransaction = false;
     if (collection === undefined) commands.push(['SET', key, value]);
     else {
-      if (firstIndex === 0) commands.push(['DEL', key]);
       const valueCommands =
         collection.kind === 'stream'
-          ? this.#streamCommands(key, toStreamContent(collection), part)
+          ? [...this.#streamCommands(key, toStreamContent(collection), part)]
           : elementCommands(key, collection);
+      isTransaction = firstIndex > 0 || !isLast || valueCommands.length > 1;
+      if (firstIndex === 0) commands.push(...(isTransaction ? [['MULTI']] : []), ['DEL', key]);
       for (const command of valueCommands) commands.push(command);
     }
     const keyExpiryMs = collection?.kind === 'hash' ? collection.keyExpiryMs(expiresAtMs) : expiresAtMs;
     if (keyExpiryMs !== 0 && isLast) commands.push(['PEXPIREAT', key, String(keyExpiryMs)]);
+    if (isTransaction && isLast) commands.push(['EXEC']);
     this.#database = database.index;
     return Buffer.concat(commands.map(encodeCommand));
   }
@@ -89,6 +95,7 @@ export class CommandWriter {
       for (let id; (id = pendingIds.at(-1)) !== undefined && id <= (nextId ?? id); pendingIds.pop()) {
         if (id === nextId) continue;
         if (length > 0) deletedIds.push(id);
+        stream.placeholderCount++;
         yield ['XADD', key, formatStreamId(id), '', ''];
       }
     }
@@ -107,7 +114,12 @@ function openStream(content: StreamContent): OpenStream {
   const { entries: _, ...metadata } = content;
   const ids = metadata.groups.flatMap(({ pending }) => pending.map(({ id }) => id));
   ids.sort((a, b) => Number(b - a));
-  return { ...metadata, pendingIds: ids.filter((id, index) => id !== ids[index - 1]), deletedIds: [] };
+  return {
+    ...metadata,
+    pendingIds: ids.filter((id, index) => id !== ids[index - 1]),
+    deletedIds: [],
+    placeholderCount: 0,
+  };
 }
 
 function encodeLibraries({ value, contentType = '' }: ExportedPart): Buffer {
@@ -165,7 +177,9 @@ function streamMetadataCommands(
   stream: OpenStream,
   length: number,
 ): readonly (readonly Arg[])[] {
-  const { lastId, maxDeletedId, entriesAdded, groups, deletedIds } = stream;
+  const { lastId, maxDeletedId, groups, deletedIds } = stream;
+  // Redis refuses a count below the current length, and `redis-cli --pipe` reports no error from within `EXEC`.
+  const entriesAdded = Math.max(stream.entriesAdded, length + stream.placeholderCount);
   // An empty stream is created by adding a consumer group and destroying it again.
   const emptyStreamCommands: Arg[][] = [
     ['XGROUP', 'CREATE', key, 'none', '0', 'MKSTREAM'],
