@@ -20,13 +20,18 @@ interface ActionButtonProps extends ButtonHTMLAttributes<HTMLButtonElement> {
   readonly onOutcome: (text: string) => void;
 }
 
+/** Whether a click is the second half of a double click, wherever the first half has landed. */
+export function isRepeatedClick({ detail }: MouseEvent): boolean {
+  return detail > 1;
+}
+
 /** In a form, it is also the button that the Enter key presses. */
 export function ActionButton({ action, onOutcome, ...attributes }: ActionButtonProps): JSX.Element {
   const isBlocked = [isRunning.use(), isJustClicked.use()].includes(true);
   const onClick = async (event: MouseEvent): Promise<void> => {
     event.preventDefault();
     const isByPointer = event.detail > 0;
-    if (isRunning.value || (isByPointer && isJustClicked.value)) return;
+    if (isRunning.value || isRepeatedClick(event) || (isByPointer && isJustClicked.value)) return;
     isRunning.value = true;
     if (isByPointer) {
       isJustClicked.value = true;

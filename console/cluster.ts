@@ -78,9 +78,7 @@ async function fetchSnapshot(last: ClusterSnapshot): Promise<ClusterSnapshot | u
     const remarksSinceMs = cluster?.remarks[0] === undefined ? undefined : (last.remarksSinceMs ?? atMs);
     return { ...last, cluster, requests, caches, user, ready, isUnreachable: false, atMs, remarksSinceMs };
   } catch (error) {
-    // The user's permissions have just changed.
-    if (error instanceof ApiError && error.status < 500) return last;
-    // A proxy answers for a dead node with an error of its own, such as 502.
+    // One error may only mean that the user's permissions have just changed. But a proxy may go on answering with its own, such as 502.
     const isUnreachable = error instanceof UnreachableError || Date.now() - last.atMs > timeoutMs;
     return isUnreachable ? { ...last, isUnreachable } : last;
   }

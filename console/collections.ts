@@ -187,6 +187,7 @@ function searchItems(name: string, from: string, text: string): Promise<Page> {
 export function validateEdits(kind: CollectionKind, edits: readonly Edit[]): string {
   for (const { before, after = [] } of edits) {
     for (const [at, cell] of after.entries()) {
+      if (!isValidArg(cell)) return 'The text after “base64:” must be base64.';
       if (kind.columns[at] === 'Score' && !isScore(cell))
         return 'A score must be a number that fits a double.';
       if (kind.columns[at] === 'Expires' && cell !== before?.cells[at] && parseDurationMs(cell) === undefined)
@@ -195,6 +196,15 @@ export function validateEdits(kind: CollectionKind, edits: readonly Edit[]): str
   }
   const duplicate = findDuplicateName(kind.planner, edits);
   return duplicate === undefined ? '' : `The ${kind.element} “${duplicate}” appears twice.`;
+}
+
+function isValidArg(text: string): boolean {
+  try {
+    toArg(text);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 function isScore(text: string): boolean {

@@ -216,5 +216,7 @@ function handleShortcut(event: KeyboardEvent): void {
 }
 
 escapeRenderedText();
+// The Back button can revive a page with the data and credentials of a user who has since logged out.
+addEventListener('pageshow', ({ persisted }) => persisted && location.reload());
 const container = document.getElementById('console');
 if (container !== null && !takeLoginFromUrl()) render(<App />, container);

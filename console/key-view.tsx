@@ -152,9 +152,11 @@ async function fetchState(name: string): Promise<KeyState | undefined> {
 
 /** Deletes a key if the user confirms. Resolves to the reason if the key must stay. */
 async function deleteKey(name: string, onDeleted: () => void): Promise<string | void> {
-  const [, queue = '', id = ''] = /^(.*):(.*)$/.exec(name) ?? [];
-  if ((await filterQueues([queue])).length > 0 && (await findJob(queue, id)) !== undefined)
-    return `This key is a job, which BullMQ would go on counting. Open ${queue}, and remove the job there.`;
+  // The id of a job scheduler's job has colons too, so any colon may end the queue's name.
+  const prefixes = Array.from(name.matchAll(/:/g), ({ index }) => name.slice(0, index));
+  for (const queue of await filterQueues(prefixes))
+    if ((await findJob(queue, name.slice(queue.length + 1))) !== undefined)
+      return `This key is a job, which BullMQ would go on counting. Open ${queue}, and remove the job there.`;
   if (!confirm(`Delete ${formatName(name)}${draftCount.value > 0 ? ', and your unsaved changes' : ''}?`))
     return;
   await run('DEL', toArg(name));

@@ -4,7 +4,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { UserPage } from '../src/frontends/http/console/console-schemas.ts';
 import { ActionButton } from './action-button.tsx';
-import { send } from './api-client.ts';
+import { errorMessage, send } from './api-client.ts';
 import { mayDropDrafts } from './drafts.ts';
 import { toBase64 } from './key-names.ts';
 import { session, startSession, type Session } from './session.ts';
@@ -16,7 +16,12 @@ export function Login({ isRequired, message }: NonNullable<Session['login']>): J
   const logIn = async (): Promise<string | void> => {
     if (secret === '') return 'Enter a password or a token.';
     const authorization = toAuthorization(name, secret);
-    await send('user', { headers: { Authorization: authorization } });
+    try {
+      await send('user', { headers: { Authorization: authorization } });
+    } catch (error) {
+      // The button would report a thrown error as a write that may have been applied.
+      return errorMessage(error);
+    }
     startSession({ authorization });
   };
   return (
@@ -100,10 +105,19 @@ export function takeLoginFromUrl(): boolean {
   const { username, password, origin, pathname, hash } = new URL(document.URL);
   if (password === '') return false;
   startSession({
-    authorization: toAuthorization(decodeURIComponent(username), decodeURIComponent(password)),
+    authorization: toAuthorization(decodeUrlPart(username), decodeUrlPart(password)),
   });
   location.replace(origin + pathname + hash);
   return true;
+}
+
+/** A browser leaves a typed `%` as it is, so a part that is not validly encoded is meant literally. */
+function decodeUrlPart(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
 }
 
 function toAuthorization(name: string, secret: string): string {

@@ -2,6 +2,7 @@
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { isRepeatedClick } from './action-button.tsx';
 import { useEscapedField } from './escaped-text.ts';
 import {
   applyEdits,
@@ -361,8 +362,9 @@ function formatPosition(kind: CollectionKind, { id }: Element, at: number | unde
 
 function describeEdit(name: string, kind: CollectionKind, { before, after }: Edit): Change {
   // Show no command for a removed list item, since Redis has no command that removes by index.
-  const [call] =
-    kind.title === 'List' && after === undefined ? [] : kind.planner.plan([{ before, after }]).calls;
+  const hasCommand =
+    after === undefined ? kind.title !== 'List' : validateEdits(kind, [{ before, after }]) === '';
+  const [call] = hasCommand ? kind.planner.plan([{ before, after }]).calls : [];
   // Show only the changed cell, not the whole row.
   const at = after?.findIndex((cell, index) => cell !== before?.cells[index]) ?? 0;
   return {
@@ -422,7 +424,7 @@ function ElementRow({
             type="button"
             class="plain"
             aria-label={state === 'removed' ? `Keep ${label}` : `Remove ${label}`}
-            onClick={onRemove}
+            onClick={(event) => isRepeatedClick(event) || onRemove()}
           >
             {state === 'removed' ? '↺' : '×'}
           </button>

@@ -13,7 +13,7 @@ import { ConflictError, ExpiryConflictError, saveString, type ExpiryEdit, type S
 import { Outcome, SaveBar, savedText, type Change } from './save-bar.tsx';
 import { SideBySide } from './siblings.tsx';
 import { describeStoredValue, isJsonType } from './stored-type.ts';
-import { formatSize } from './format.ts';
+import { formatSize, formatTime } from './format.ts';
 
 /** The size limit for showing a whole value. Larger values would slow the page down, so only their first `previewBytes` are shown. */
 const editableBytesMax = 256 * 1024;
@@ -59,7 +59,7 @@ export function TextValue(props: EditorProps): JSX.Element {
   return (
     <>
       <p class="facts">
-        {stored?.summary ?? (isNew && canWrite ? 'A new key.' : '')}
+        {stored?.summary ?? (isNew && canWrite ? describeNewKey(draft?.base) : '')}
         {!canWrite && <strong>You have read-only access to this key.</strong>}
         {!isReadOnly && !isStoredAsJson && (parsesAsJson || becomesJson) && (
           <JsonOffer isChecked={becomesJson} onChange={(isChecked) => edit({ becomesJson: isChecked })} />
@@ -109,6 +109,12 @@ export function TextValue(props: EditorProps): JSX.Element {
       {!canWrite && <Outcome text={outcome} />}
     </>
   );
+}
+
+/** `deleted` is the version on which the draft is based, if the key was deleted during the edit. */
+function describeNewKey(deleted: StoredVersion | undefined): string {
+  if (deleted?.expiresAtMs === undefined) return 'A new key.';
+  return `Saving restores the key's expiry of ${formatTime(deleted.expiresAtMs)}, unless you enter another.`;
 }
 
 interface TextEditor {
@@ -294,7 +300,9 @@ async function write(
       throw error;
     }
   };
-  if (await trySave(seen)) return undefined;
+  // The edit of the expiry may have begun on another version than the edit of the text.
+  const isSameExpiry = expiry === undefined || seen === undefined || expiry.seenAtMs === seen.expiresAtMs;
+  if (isSameExpiry && (await trySave(seen))) return undefined;
   const current = await read(name, 0).catch((error: unknown) => {
     if (error instanceof ApiError && error.status === 404) return 'deleted' as const;
     throw error;

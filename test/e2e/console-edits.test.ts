@@ -95,6 +95,47 @@ describe('edits in the console', { skip: withoutBrowser() }, () => {
     assert.ok(await user.page.locator('#write').isDisabled());
   });
 
+  test('a cell with invalid base64 blocks the save, until it is valid again', async () => {
+    await redis.hset('bytes', 'f', Buffer.from([0xff, 0, 0x66]));
+    await user.open('bytes');
+    await user.field('Value of f').fill('base64:/wBn');
+    await user.field('Value of f').fill('base64:/wBnA');
+    await user.says('.save', 'must be base64');
+    assert.ok(await user.page.locator('#write').isDisabled());
+    await user.field('Value of f').fill('base64:/wBnAQ==');
+    await user.save();
+    assert.deepEqual(await redis.hgetBuffer('bytes', 'f'), Buffer.from([0xff, 0, 0x67, 1]));
+  });
+
+  test('the second half of a double click reaches no button that has moved under the pointer', async () => {
+    await redis.sadd('rows', 'a');
+    await user.open('rows');
+    await user.field('Member of a').waitFor();
+    await user.button('Add member').click();
+    await user.page.locator('tr.added button').dblclick();
+    await user.says('#outcome', 'No unsaved changes.');
+
+    await user.page.locator('#delete').hover();
+    await user.page.mouse.down({ clickCount: 2 });
+    await user.page.mouse.up({ clickCount: 2 });
+    await user.type('PING');
+    await user.says('.answers', 'PONG');
+    assert.deepEqual([user.questions, await redis.smembers('rows')], [[], ['a']]);
+  });
+
+  test('an expiry is compared with the one that was seen when its edit began', async () => {
+    await redis.set('late', 'old');
+    await openText('late', 'old');
+    await user.field('Expires').fill('5 min');
+    await redis.set('late', 'other', 'EX', 9_000);
+    await user.shows(text(), 'other');
+    await text().fill('mine');
+    await user.save('Another client has changed the expiry');
+    assert.equal(await redis.get('late'), 'other');
+    await user.save();
+    assert.deepEqual([await redis.get('late'), Math.ceil((await redis.ttl('late')) / 100)], ['mine', 3]);
+  });
+
   test('a value and its expiry are saved together, or one after the other', async () => {
     await redis.set('t', 'old');
     await openText('t', 'old');
@@ -129,6 +170,7 @@ describe('edits in the console', { skip: withoutBrowser() }, () => {
     await text().fill('{\n  "a": 2\n}');
     await redis.del('j');
     await user.says('article', 'This key has been deleted');
+    await user.says('.facts', "Saving restores the key's expiry");
     await user.save();
     const stored = await fetch(toUrl('j'));
     assert.deepEqual(
@@ -272,9 +314,13 @@ describe('edits in the console', { skip: withoutBrowser() }, () => {
       children: [{ name: 'part', queueName: 'parts' }],
     });
 
-    await user.open('bull:mails:later');
-    await user.page.locator('#delete').click();
-    await user.says('article', 'Open bull:mails, and remove the job there.');
+    const scheduled = await queue.upsertJobScheduler('daily', { pattern: '0 0 1 1 *' });
+    for (const id of ['later', scheduled.id]) {
+      await user.open(`bull:mails:${id}`);
+      await user.page.locator('#delete').click();
+      await user.says('article', 'Open bull:mails, and remove the job there.');
+    }
+    await queue.removeJobScheduler('daily');
     await user.open('bull:mails');
     await user.says(
       '.jobs',

@@ -107,6 +107,31 @@ describe('users and outages in the console', { skip: withoutBrowser() }, () => {
     await stranger.says('.tree', 'secret:');
   });
 
+  test('a page that the Back button revives keeps no login that has ended', async (t) => {
+    const user = await visit(t, { login: 'ops:root@' });
+    await user.says('.person', 'ops, admin');
+    // A headless browser has no back/forward cache, so this is what a logout on a later page and the return leave behind.
+    await user.page.evaluate(
+      `sessionStorage.clear(); dispatchEvent(new PageTransitionEvent('pageshow', { persisted: true }))`,
+    );
+    await user.says('.login', 'Log in to mini-dynamo');
+  });
+
+  test('a login that fails says why: a password with a percent sign in the URL, or a node that does not respond', async (t) => {
+    const user = await visit(t, { login: 'ops:100%@' });
+    await user.says('.login', 'Your login is no longer valid.');
+    await user.page.route('**/user', (route) => route.abort());
+    await logIn(user, 'ops', 'root');
+    await user.says('.login [role=status]', /^The node is not responding\.$/);
+  });
+
+  test('a page whose requests a proxy refuses stops saying that all is well', async (t) => {
+    const user = await visit(t, { login: 'ops:root@' });
+    await user.says('.health', 'All 3 nodes are up');
+    await user.page.route('**/user', (route) => route.fulfill({ status: 404 }));
+    await user.says('.alarm', 'not responding');
+  });
+
   test('in a partition, what the page cannot learn is unknown, and its own requests are no failures', async (t) => {
     const user = await visit(t, { login: 'ops:root@' });
     await user.says('.health', 'no request failed since a node started');
