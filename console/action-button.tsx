@@ -6,6 +6,7 @@
 import type { ButtonHTMLAttributes, JSX } from 'preact';
 import { errorMessage, UnreachableError } from './api-client.ts';
 import { PageState } from './page-state.ts';
+import { usePageState } from './use-page-state.ts';
 
 /** Operating systems take two clicks within 500 ms for a double click. */
 const doubleClickMs = 700;
@@ -27,7 +28,7 @@ export function isRepeatedClick({ detail }: MouseEvent): boolean {
 
 /** In a form, it is also the button that the Enter key presses. */
 export function ActionButton({ action, onOutcome, ...attributes }: ActionButtonProps): JSX.Element {
-  const isBlocked = [isRunning.use(), isJustClicked.use()].includes(true);
+  const isBlocked = [usePageState(isRunning), usePageState(isJustClicked)].includes(true);
   const onClick = async (event: MouseEvent): Promise<void> => {
     event.preventDefault();
     const isByPointer = event.detail > 0;

@@ -59,6 +59,9 @@ export async function send(path: string, init: RequestInit = {}): Promise<Respon
   throw await parseApiError(reply);
 }
 
+/** Absent in tests that run without a browser. */
+declare const location: { readonly origin: string; readonly pathname: string } | undefined;
+
 /** Resolves a relative path. `fetch` cannot do so itself if the page's URL has a user name. */
 export function toUrl(path: string): string {
   return typeof location === 'undefined' ? path : new URL(path, location.origin + location.pathname).href;

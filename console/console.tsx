@@ -20,6 +20,7 @@ import { Overview } from './overview.tsx';
 import { useRingLayout } from './ring-view.tsx';
 import { session } from './session.ts';
 import { detectIncident } from './incident.ts';
+import { usePageState } from './use-page-state.ts';
 
 /** The panes of the console. On a phone, only one is shown at a time. */
 const panes = [
@@ -37,7 +38,7 @@ type Pane = (typeof panes)[number][0];
 
 /** Each user gets a console of their own, so that nothing remains of the previous user's data. */
 function App(): JSX.Element {
-  const { authorization = '', login } = session.use();
+  const { authorization = '', login } = usePageState(session);
   return login === undefined ? <Console key={authorization} /> : <Login {...login} />;
 }
 
@@ -46,7 +47,7 @@ function Console(): JSX.Element {
   const [selected, setSelected] = useState(readKeyFromUrl);
   const [pane, setPane] = useState<Pane>('value');
   const [tab, setTab] = useState<Tab>('commands');
-  const isUnsaved = draftCount.use() > 0;
+  const isUnsaved = usePageState(draftCount) > 0;
   const [openQueue, setOpenQueue] = useState<string>();
   // A queue's details are those of its `meta` key, which exists for as long as the queue does.
   const detailsKey = selected === openQueue ? `${selected}:meta` : selected;

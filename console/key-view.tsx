@@ -14,6 +14,7 @@ import { isError, post, run, runAll, toArg } from './api-client.ts';
 import { filterQueues } from './queue-search.ts';
 import { QueueValue } from './queue-value.tsx';
 import { findJob } from './queues.ts';
+import { usePageState } from './use-page-state.ts';
 import { usePolling } from './use-polling.ts';
 import { Siblings } from './siblings.tsx';
 import { StreamValue } from './stream-value.tsx';
@@ -92,7 +93,7 @@ function useEditor(state: KeyState | undefined): {
   readonly chooseNewType: (type: string) => void;
 } {
   const [, redraw] = useState({});
-  const hasDraft = draftCount.use() > 0;
+  const hasDraft = usePageState(draftCount) > 0;
   const shown = useRef({ editor: 'text', existed: false });
   if (!hasDraft && state !== undefined) {
     const newType = types.find(([type]) => type === shown.current.editor)?.[0] ?? 'text';

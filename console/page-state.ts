@@ -1,7 +1,5 @@
 /** A value of which the page has only one, and on which several views depend. */
 
-import { useLayoutEffect, useState } from 'preact/hooks';
-
 export class PageState<Value> {
   #value: Value;
   readonly #listeners = new Set<(value: Value) => void>();
@@ -19,13 +17,9 @@ export class PageState<Value> {
     for (const listener of this.#listeners) listener(value);
   }
 
-  /** A hook that returns the value, and renders the component again when it changes. */
-  use(): Value {
-    const [, setValue] = useState(this.#value);
-    useLayoutEffect(() => {
-      this.#listeners.add(setValue);
-      return () => this.#listeners.delete(setValue);
-    }, []);
-    return this.#value;
+  /** Calls `listener` with each new value, until the returned function is called. */
+  subscribe(listener: (value: Value) => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
   }
 }
