@@ -281,17 +281,17 @@ describe('three nodes, asked by Redis clients', () => {
       incrementAcrossCrash(cluster, client));
   }
 
-  test('a dead majority makes writes unknown and reads unanswered, never wrong', async (context) => {
+  test('a dead majority makes writes and reads fail, and changes nothing', async (context) => {
     const client = ioredis(context, 'n1');
     await client.set('majority', 'before');
     await cluster.kill('n2', 'n3');
-    await assert.rejects(client.set('majority', 'after'), /^ReplyError: UNKNOWN outcome unknown: /);
+    await assert.rejects(client.set('majority', 'after'), /^ReplyError: TRYAGAIN .*no answer from n2, n3/);
     await assert.rejects(client.incr('majority count'), /^ReplyError: (?:TRYAGAIN|UNKNOWN) /);
     await assert.rejects(client.get('majority'), /^ReplyError: NOQUORUM /);
     await assert.rejects(client.mget('majority', 'b'), /^ReplyError: NOQUORUM /);
     await cluster.start('n2', 'n3');
     const answered = await waitUntil(
-      async () => ['before', 'after'].includes((await client.get('majority').catch(() => '')) ?? ''),
+      async () => (await client.get('majority').catch(() => '')) === 'before',
       { timeoutMs: waitTimeoutMs },
     );
     assert.ok(answered, 'the key cannot be read although all nodes are up again');

@@ -190,7 +190,11 @@ for (const { name, request, span, questions } of [
     assert.deepEqual(unanswered(), []);
     const asked = childrenOf(root);
     for (const question of asked) {
-      assert.ok(questions.includes(question.name), question.name);
+      // Which replica is asked for a write's timestamp varies.
+      assert.ok(
+        questions.includes(question.name) || question.name.startsWith('get-fingerprints '),
+        question.name,
+      );
       for (const answer of childrenOf(question)) assert.equal(`${answer.name} ${answer.node}`, question.name);
       assert.ok(childrenOf(question).length <= 1);
     }

@@ -40,7 +40,7 @@ const partition: Story = {
     await expectStored(cluster, load, since, ['n1', 'n2']);
     // Requests to the isolated node fail only after the request timeout, so wait for the failures.
     const isRefusing = (): boolean =>
-      ['unknown', 'unavailable'].every((kind) => load.outcomes('n3', since).has(kind));
+      ['refused', 'unavailable'].every((kind) => load.outcomes('n3', since).has(kind));
     await waitUntil(() => Promise.resolve(isRefusing()), { timeoutMs: waitTimeoutMs });
     assert.ok(isRefusing(), `the lonely node answered ${describe(load.outcomes('n3', since))}`);
     const alone = load.outcomes('n3', since);
