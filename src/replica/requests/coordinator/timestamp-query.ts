@@ -98,7 +98,8 @@ export class TimestampQueries {
     const queued: QueuedWrite[] = [];
     for (const write of writes) {
       if (isSloppy(write)) continue;
-      const [position, deadlineMs] = [this.#arrivedCount++, queuedAtMs - waitedMs + this.#timeoutOf(write)];
+      const position = this.#arrivedCount++;
+      const deadlineMs = queuedAtMs - waitedMs + this.#timeoutOf(write);
       queued.push({
         write,
         admitted,
@@ -167,8 +168,8 @@ export class TimestampQueries {
     const query: Query = { replicaSet, writes, quorums, tally, wave, hasEnded: false };
     if (queue?.push(query) === undefined) this.#queues.set(replicaSet, [query]);
     wave.pendingCount++;
-    if (countMissing(query) === 0) this.#end(query);
-    else this.#ask(query);
+    if (quorums.some((w) => w > 0)) this.#ask(query);
+    else this.#end(query);
   }
 
   /** Asks as many replicas as the tally lacks, until it is satisfied or none is left. */
@@ -183,6 +184,7 @@ export class TimestampQueries {
     let failedIds: readonly NodeId[] =
       nodes.length < replicaIds.length ? replicaIds.filter((id) => !nodes.includes(id)) : [];
     let pendingCount = 0;
+    let missingCount = countMissing(query);
     let cancelRetry: CancelTimer | undefined;
     // All later writes wait for this query, so it must not wait for a silent replica once another has come back.
     const retryFailed = (): void => {
@@ -195,7 +197,6 @@ export class TimestampQueries {
     };
     const askForMissing = (): void => {
       if (query.hasEnded) return;
-      const missingCount = countMissing(query);
       const awaitsPlacement = !this.#isStopping && (rpc.isStopped || rpc.isEpochStale);
       if (missingCount === 0 || (fanOut.isExhausted && !awaitsPlacement)) return this.#end(query);
       if (failedIds.length > 0) cancelRetry ??= clock.startTimer(config.timing.hedgeAfterMs, retryFailed);
@@ -217,6 +218,7 @@ export class TimestampQueries {
           if (reply instanceof Fingerprints) {
             this.#observe(query.writes, reply);
             query.tally.add(from, reply);
+          missingCount = countMissing(query);
           } else failedIds = [...failedIds, from];
           askForMissing();
         },
