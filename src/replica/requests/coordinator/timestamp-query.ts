@@ -218,7 +218,7 @@ export class TimestampQueries {
           if (reply instanceof Fingerprints) {
             this.#observe(query.writes, reply);
             query.tally.add(from, reply);
-          missingCount = countMissing(query);
+            missingCount = countMissing(query);
           } else failedIds = [...failedIds, from];
           askForMissing();
         },
