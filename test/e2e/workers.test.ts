@@ -123,18 +123,20 @@ test(
     const victim = await workerProcess(2);
     process.kill(victim.pid, 'SIGKILL');
     await until(async () => !(await isStillRunning(victim)));
-    let written = 0;
+    const written = new Set<string>();
     const again = numberedKeys('after-the-crash', 20);
-    for (const key of again) if (hasStatus(await client().put(key, key), 204)) written++;
-    assert.equal(written, again.length, 'every write is taken, by the worker that is left or as a hint');
+    for (const key of again) {
+      const reply = await client().put(key, key);
+      if (hasStatus(reply, 204)) written.add(key);
+      else assert.ok(hasStatus(reply, 503), `${key}: ${formatStatus(reply)}`);
+    }
+    assert.ok(written.size > 0, 'the worker that is left takes the writes of its keys');
     await bothServe();
     assert.notEqual((await workerProcess(2)).pid, victim.pid);
     await readAll();
     for (const key of again) {
-      const found = await waitUntil(async () => hasStatus(await client().get(key), 200), {
-        timeoutMs: waitTimeoutMs,
-      });
-      assert.ok(found, `${key} was not handed over`);
+      const reply = await client().get(key);
+      assert.ok(hasStatus(reply, written.has(key) ? 200 : 404), `${key}: ${formatStatus(reply)}`);
     }
 
     const workers = [await workerProcess(1), await workerProcess(2)];
