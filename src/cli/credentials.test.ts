@@ -62,6 +62,7 @@ test('no password survives redaction, whatever its characters', async () => {
     const messages = [
       redactAddress(encodeURIComponent(url)),
       redactUsageError(`argument '${url}' is invalid`, [`--addr=${url}`]),
+      redactUsageError(`error: too many arguments. Expected 1 argument but got 2: a, ${password}.`, []),
       redactFailure(`cannot access ${url}`, ['import', url]),
       ...[`--password=${password}`, `-uada:${password}`].map((arg) =>
         redactUsageError(`unknown option '${arg}'`, [arg]),
@@ -99,6 +100,8 @@ test('a command that is refused prints neither its password nor a stack trace [s
     ['regions', 'add', 'eu', 'ada:hunter@127.0.0.1:1'],
     ['import', 'redis://:hunter@127.0.0.1:1'],
     ['init', 'shop', 'n1=ada:hunter@127.0.0.1'],
+    ['follow', 'redis://:hunter@127.0.0.1:1', '127.0.0.1:2'],
+    ['user', 'add', 'ada', 'hunter', '--admin'],
   ]) {
     const { code, stderr } = await runCommand(words, { cwd });
     assert.notEqual(code, 0);

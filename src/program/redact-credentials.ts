@@ -10,12 +10,14 @@ export function redactAddress(text: string): string {
 
 /** A message about a command line that was refused. Such a message quotes an argument, or the value of an option. */
 export function redactUsageError(message: string, args: readonly string[]): string {
+  // Commander lists all operands if there are too many, and a misplaced one may be a password or a value.
+  const withoutOperands = message.replace(/^(error: too many arguments.*? but got \d+): .*/s, '$1.\n');
   return args.reduce((text, arg) => {
     const [, option = '', value = ''] = /^(--[^=]+=|-[^-](?=.*:))?(.*)$/s.exec(arg) ?? [];
     // The value of a mistyped option, such as `--password=…`, may be anything.
     const redacted = option === '' ? text : text.replaceAll(`'${arg}'`, () => `'${option}…'`);
     return redacted.replaceAll(`'${value}'`, () => `'${redactAddress(value)}'`);
-  }, message);
+  }, withoutOperands);
 }
 
 /** Any other message of a command. It may repeat a URL that was given in place of a file or a machine. */
