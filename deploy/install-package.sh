@@ -98,13 +98,17 @@ install_archive() {
     echo "Warning: $(command -v mini-dynamo) is another installation, and comes first on the PATH. Remove it." >&2
 }
 
+# check_node FOLDERS ADVICE: npm only warns about an old Node.
+check_node() {
+  problem=$(env PATH="$1" node "$work/package/$launcher" --version 2>&1) || case $problem in *'needs Node'*) refuse "$problem $2" ;; esac
+}
+
 install_with_npm() {
   command -v npm > /dev/null ||
     refuse "$package contains no Node, and this machine has no npm. Use an archive, or install Node with npm."
-  # npm only warns about an old Node, and systemd may find another Node than root does.
-  for bins in "$PATH" "$service_path"; do
-    problem=$(env PATH="$bins" node "$work/package/$launcher" --version 2>&1) || case $problem in *'needs Node'*) refuse "$problem" ;; esac
-  done
+  check_node "$PATH" 'Install a newer Node, or use an archive.'
+  grep -qrs PATH= /etc/systemd/system/mini-dynamo.service* ||
+    check_node "$service_path" 'Services would run that Node: link a newer node and npm into /usr/local/bin, or use an archive.'
   clean_up
   # With another prefix, as after a change of Node, npm would leave the installed program in front of its own.
   [ ! -e "$folder" ] || set -- --prefix "$prefix"

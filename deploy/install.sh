@@ -50,10 +50,7 @@ find_node() {
 # If Node was unpacked in a folder such as /opt/node, npm installs programs there, where systemd does not look.
 link_program() {
   link=/usr/local/bin/mini-dynamo
-  if service_finds mini-dynamo; then
-    # The link of an earlier run may lead to the folder of an earlier Node, and so to the old package.
-    [ -n "$package" ] && readlink "$link" | grep -q '^/.*/bin/mini-dynamo$' || return 0
-  fi
+  ! service_finds mini-dynamo || return 0
   program=$(npm prefix --global 2> /dev/null)/bin/mini-dynamo && [ -x "$program" ] && ! [ "$program" -ef "$link" ] || return 0
   ln -sf "$program" "$link"
   echo "Linked $link to $program."

@@ -38,6 +38,10 @@ const functions = String.raw`
   pack 1 x64
 `;
 
+const withOldServiceNode = `pack 2; stand_in npm 'echo npm "$@"'
+  stand_in node 'echo mini-dynamo needs Node 26 or newer. >&2; exit 1'
+  mkdir -p /usr/local/sbin; mv stand-ins/node /usr/local/sbin; stand_in node 'echo 2'`;
+
 /** Each prepares `2.tgz`, or a machine that cannot take it. */
 const refusals: Readonly<Record<string, readonly [prepare: string, message: RegExp]>> = {
   'the wrong processor': [
@@ -74,9 +78,8 @@ const refusals: Readonly<Record<string, readonly [prepare: string, message: RegE
     /needs Node 26/,
   ],
   'an npm package on a machine whose systemd finds an old Node': [
-    `pack 2; stand_in npm 'exit 0'; stand_in node 'echo mini-dynamo needs Node 26 or newer. >&2; exit 1'
-    mkdir -p /usr/local/sbin; mv stand-ins/node /usr/local/sbin; stand_in node 'echo 2'`,
-    /needs Node 26/,
+    withOldServiceNode,
+    /needs Node 26.* link a newer node and npm into \/usr\/local\/bin/,
   ],
   'a folder without the right to execute': [
     'pack 2 x64; mount -o remount,noexec /usr/local',
@@ -108,6 +111,15 @@ for (const [name, [prepare, message]] of Object.entries(refusals)) {
 test("the manual's command fails if the archive is missing", { skip }, async (context) => {
   const [command] = readCodeBlocks('operations/production.md', 'Install', 3).join('').split('\n');
   assert.match(await run(context, `${command} || echo status $?`), /^status 1$/m);
+});
+
+test("a unit with its own PATH does not need systemd's Node", { skip }, async (context) => {
+  const script = `${withOldServiceNode}
+    mount -t tmpfs tmpfs /etc
+    mkdir -p /etc/systemd/system/mini-dynamo.service.d
+    echo Environment=PATH=/opt/node/bin > /etc/systemd/system/mini-dynamo.service.d/node.conf
+    install_package 2.tgz`;
+  assert.match(await run(context, script), /^npm install --global/);
 });
 
 test('a command from elsewhere is not replaced', { skip }, async (context) => {

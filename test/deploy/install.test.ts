@@ -25,6 +25,9 @@ const script = `
 
   PREFIX=/usr/local/node-22 sh install.sh package.tgz
   PREFIX=/usr/local/node-24 PATH=/usr/local/node-24/bin:$PATH sh install.sh package.tgz
+  readlink /usr/local/bin/mini-dynamo
+  rm -r /usr/local/node-22
+  PREFIX=/usr/local/node-24 PATH=/usr/local/node-24/bin:$PATH sh install.sh package.tgz
   echo second > users.json
   sh install.sh
   readlink /usr/local/bin/mini-dynamo
@@ -32,12 +35,13 @@ const script = `
 `;
 
 test(
-  "install.sh links the program from the current Node's folder, and keeps installed users",
+  'install.sh links the program only where systemd finds none, and keeps installed users',
   { skip },
   async (context) => {
     const stdout = await runInMountNamespace(context, script);
     assert.doesNotMatch(stdout, /Warning|not found/);
     assert.match(stdout, /^Linked .*node-22.*\na is running\./);
+    assert.match(stdout, /^\/usr\/local\/node-22\/bin\/mini-dynamo\nLinked .*node-24/m);
     assert.match(stdout, /users\.json, and is kept\. The installed users stay/);
     assert.ok(stdout.endsWith('\n/usr/local/node-24/bin/mini-dynamo\nfirst\n'), stdout);
   },
