@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type RequestListener } from 'node:http';
+import { createSecureServer } from 'node:http2';
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -17,6 +18,9 @@ import { createTransport } from './undici-transport.ts';
 
 const options = { routeToReplicas: false };
 const stored = { etag: '"1-0-n1.a"', 'x-replicas-answered': '2' };
+const read = (name: string): Buffer => readFileSync(new URL(`../../test/fixtures/${name}`, import.meta.url));
+const certificate = { cert: read('client-tls/node.crt'), key: read('client-tls/node.key') };
+const ca = read('client-tls/ca.crt');
 
 async function serve(t: TestContext, listener: RequestListener): Promise<string> {
   const server = createServer(listener).listen(0, '127.0.0.1');
@@ -164,14 +168,10 @@ test('a stream that has paused for its reader goes on, also in the middle of an 
 });
 
 test('a client trusts its own CA, whatever has replaced fetch, and no other client does', async (t) => {
-  const read = (name: string): Buffer =>
-    readFileSync(new URL(`../../test/fixtures/${name}`, import.meta.url));
-  const certificate = { cert: read('client-tls/node.crt'), key: read('client-tls/node.key') };
   const server = createTlsServer(certificate, (_, response) => response.writeHead(204, stored).end());
   t.after(() => server.close().closeAllConnections());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const ca = read('client-tls/ca.crt');
   await connect(url, { ...options, ca }).put('k', 'v');
   for (const other of [{}, { ca: read('peer-tls/ca.crt') }])
     await assert.rejects(connect(url, { ...options, ...other }).put('k', 'v'), { outcome: 'not-applied' });
@@ -180,4 +180,18 @@ test('a client trusts its own CA, whatever has replaced fetch, and no other clie
   assert.throws(() => connect(url, { ca: 'ca.crt' }), /not its path/);
   const environment = { fetch, now: () => 0, after: () => () => undefined, random: () => 0 };
   assert.throws(() => connect(url, { ca, environment }), /only one of them/);
+});
+
+test('the client declines HTTP/2, over which undici would resend writes', async (t) => {
+  const versions: string[] = [];
+  const server = createSecureServer({ ...certificate, allowHTTP1: true }, (request, response) => {
+    versions.push(request.httpVersion);
+    response.writeHead(204, stored).end();
+  });
+  server.on('secureConnection', (socket) => t.after(() => socket.destroy()));
+  t.after(() => server.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  await connect(url, { ...options, ca }).put('k', 'v');
+  assert.deepEqual(versions, ['1.1']);
 });

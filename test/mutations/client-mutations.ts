@@ -284,6 +284,14 @@ export const clientMutations: readonly Mutation[] = [
     tests: ['src/client/undici-transport.test.ts'],
   },
   {
+    name: 'client-declines-http-2',
+    guarantee: 'the client never uses HTTP/2, over which undici resends writes',
+    file: 'src/client/undici-transport.ts',
+    find: 'allowH2: false',
+    replace: 'allowH2: true',
+    tests: ['src/client/undici-transport.test.ts'],
+  },
+  {
     name: 'own-fetch-is-used',
     guarantee: 'the client sends its requests through a fetch that the program has installed',
     file: 'src/client/http-transport.ts',
