@@ -87,10 +87,11 @@ export function tooOldMessage(version, isCheckout = true) {
  * @returns {string | undefined}
  */
 export function checkArguments(commandLine) {
-  const invalidArgument = commandLine.find((argument) => argument.includes('\uFFFD'));
-  if (invalidArgument === undefined || isCommandLineUtf8()) return undefined;
+  const index = commandLine.findIndex((argument) => argument.includes('\uFFFD'));
+  if (index < 0 || isCommandLineUtf8()) return undefined;
+  // The argument itself may hold a password.
   return [
-    `An argument is not UTF-8, so the program would get other bytes: ${invalidArgument}`,
+    `Argument ${index + 1} is not UTF-8, so the program would get other bytes.`,
     'Give a value with --file or on the standard input. Give a key of any bytes with --base64:',
     '  mini-dynamo get --base64 Y2Fm6Q==',
   ].join('\n');
