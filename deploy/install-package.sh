@@ -107,8 +107,11 @@ install_with_npm() {
   command -v npm > /dev/null ||
     refuse "$package contains no Node, and this machine has no npm. Use an archive, or install Node with npm."
   check_node "$PATH" 'Install a newer Node, or use an archive.'
-  grep -qrs PATH= /etc/systemd/system/mini-dynamo.service* ||
-    check_node "$service_path" 'Services would run that Node: link a newer node and npm into /usr/local/bin, or use an archive.'
+  unit=/etc/systemd/system/mini-dynamo.service
+  unit_path=$(cat $unit $unit.d/*.conf 2> /dev/null | sed -nE 's/^Environment=(.*[ "])?PATH=([^ "]*).*/\2/p' | tail -n 1)
+  remedy='link a newer node and npm into /usr/local/bin'
+  [ -z "$unit_path" ] || remedy='change the PATH in its unit'
+  check_node "${unit_path:-$service_path}" "The service would run that Node: $remedy, or use an archive."
   clean_up
   # With another prefix, as after a change of Node, npm would leave the installed program in front of its own.
   [ ! -e "$folder" ] || set -- --prefix "$prefix"

@@ -113,13 +113,22 @@ test("the manual's command fails if the archive is missing", { skip }, async (co
   assert.match(await run(context, `${command} || echo status $?`), /^status 1$/m);
 });
 
-test("a unit with its own PATH does not need systemd's Node", { skip }, async (context) => {
-  const script = `${withOldServiceNode}
-    mount -t tmpfs tmpfs /etc
-    mkdir -p /etc/systemd/system/mini-dynamo.service.d
-    echo Environment=PATH=/opt/node/bin > /etc/systemd/system/mini-dynamo.service.d/node.conf
-    install_package 2.tgz`;
-  assert.match(await run(context, script), /^npm install --global/);
+test('the PATH of the unit, if any, decides which Node the service runs', { skip }, async (context) => {
+  for (const [line, expected] of [
+    ['Environment=PATH=/opt/new', /^npm install --global/],
+    ['Environment=A=1 "PATH=/opt/new"', /^npm install --global/],
+    ['Environment=PATH=/opt/old', /needs Node 26.* change the PATH in its unit/],
+    ['Environment=NODE_PATH=/opt/new', /needs Node 26.* link a newer node/],
+    ['#Environment=PATH=/opt/new', /needs Node 26.* link a newer node/],
+  ] as const) {
+    const script = `${withOldServiceNode}
+      ln -s "$PWD/stand-ins" /opt/new; ln -s /usr/local/sbin /opt/old
+      mount -t tmpfs tmpfs /etc
+      mkdir -p /etc/systemd/system/mini-dynamo.service.d
+      echo '${line}' > /etc/systemd/system/mini-dynamo.service.d/node.conf
+      install_package 2.tgz || true`;
+    assert.match(await run(context, script), expected, line);
+  }
 });
 
 test('a command from elsewhere is not replaced', { skip }, async (context) => {
