@@ -8,7 +8,10 @@ static void listen(UnifiedJedis redis, String channel, Consumer<String> handle) 
   var timer = Executors.newSingleThreadScheduledExecutor();
   while (true) {
     var pubsub = new JedisPubSub() {
-      @Override public void onMessage(String from, String message) { handle.accept(message); }
+      @Override public void onMessage(String from, String message) {
+        // An exception would also return the subscribed connection to the pool.
+        try { handle.accept(message); } catch (RuntimeException error) { error.printStackTrace(); }
+      }
     };
     Runnable beat = () -> { if (pubsub.isSubscribed()) pubsub.subscribe(channel); };
     var heartbeat = timer.scheduleAtFixedRate(beat, 1, 1, TimeUnit.SECONDS);
