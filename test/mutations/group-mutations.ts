@@ -113,15 +113,15 @@ export const groupMutations: readonly Mutation[] = [
     file: 'src/node/groups/key-migration.ts',
     find: 'if (deletesOrExpires(mutation) && tree.getMigrationState(key).mayHaveUngroupedCopy)\n        this.#enqueue(key, true);',
     replace: '',
-    tests: [grouped, hinted],
+    tests: [copies],
   },
   {
     name: 'groups-mark-stays',
-    guarantee: 'scans list no late copy of a key that was updated, and then deleted in its group',
+    guarantee: 'a delete also removes a copy that has arrived after an update of the key in its group',
     file: 'src/node/groups/key-migration.ts',
     find: 'this.#needsMigration(key, true) && tree.getMigrationState(key).mayHaveUngroupedCopy',
     replace: 'this.#needsMigration(key, false) && tree.getMigrationState(key).mayHaveUngroupedCopy',
-    tests: [hinted],
+    tests: [copies],
   },
   {
     name: 'groups-one-takes-in',

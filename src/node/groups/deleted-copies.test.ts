@@ -120,6 +120,24 @@ for (const [what, group, toName] of [
     }));
 }
 
+// Scans hide such a copy, but counts would include it, and it would return if the whole group expired.
+for (const write of ['put', 'update'] as const) {
+  test(`a delete removes the copy that has arrived after a key's ${write} in its group [slow]`, () =>
+    withStalledMigration({ groups: ['cart/'] }, async ({ node, nodes, storeCopies }) => {
+      const [api, key, value] = [node(1), bytes('cart/1'), bytes('new')];
+      const { kind } = await (write === 'put'
+        ? api.put({ key, value })
+        : api.update({ key, decide: () => ({ mutation: { kind: 'put', value }, result: 0 }) }));
+      assert.equal(kind, write === 'put' ? 'stored' : 'done');
+      await storeCopies(['cart/1']);
+      await deleteAll(api, ['cart/1']);
+      const copies = await Promise.all(
+        nodes.map(async ({ store }) => await store?.get(key, murmur3.tokenOf(key))),
+      );
+      assert.ok(copies.filter((copy) => copy?.tombstone === true).length >= 2);
+    }));
+}
+
 test('a key that is written in its group after the scan has passed the group is still listed [slow]', () =>
   withStalledMigration({ groups: ['cart/'] }, async ({ node, storeCopies }) => {
     const api = node(1);
