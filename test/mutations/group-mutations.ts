@@ -121,7 +121,7 @@ export const groupMutations: readonly Mutation[] = [
     file: 'src/node/groups/key-migration.ts',
     find: 'this.#needsMigration(key, true) && tree.getMigrationState(key).mayHaveUngroupedCopy',
     replace: 'this.#needsMigration(key, false) && tree.getMigrationState(key).mayHaveUngroupedCopy',
-    tests: [copies],
+    tests: [copies, hinted],
   },
   {
     name: 'groups-one-takes-in',
