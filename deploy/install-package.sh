@@ -107,10 +107,12 @@ install_with_npm() {
   command -v npm > /dev/null ||
     refuse "$package contains no Node, and this machine has no npm. Use an archive, or install Node with npm."
   check_node "$PATH" 'Install a newer Node, or use an archive.'
-  unit=/etc/systemd/system/mini-dynamo.service
-  unit_path=$(cat $unit $unit.d/*.conf 2> /dev/null | sed -nE 's/^Environment=(.*[ "])?PATH=([^ "]*).*/\2/p' | tail -n 1)
+  unit_path=$(systemctl show --property Environment --value mini-dynamo 2> /dev/null | tr ' ' '\n' | sed -n 's/^PATH=//p')
   remedy='link a newer node and npm into /usr/local/bin'
-  [ -z "$unit_path" ] || remedy='change the PATH in its unit'
+  if [ -n "$unit_path" ]; then
+    remedy='change its PATH with "systemctl edit mini-dynamo"'
+    (PATH=$unit_path && command -v node > /dev/null) || refuse "The service would find no Node: $remedy, or use an archive."
+  fi
   check_node "${unit_path:-$service_path}" "The service would run that Node: $remedy, or use an archive."
   clean_up
   # With another prefix, as after a change of Node, npm would leave the installed program in front of its own.

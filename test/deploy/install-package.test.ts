@@ -17,6 +17,7 @@ const functions = String.raw`
   PATH=$PWD/stand-ins:$PATH
   stand_in() { printf '#!/bin/sh\n%s\n' "$2" > stand-ins/$1 && chmod +x stand-ins/$1; }
   stand_in uname 'echo x86_64'
+  stand_in systemctl 'exit 1'
 
   # pack VERSION [CPU] [BODY OF NODE]; without a CPU, it is an npm package.
   pack() {
@@ -114,20 +115,18 @@ test("the manual's command fails if the archive is missing", { skip }, async (co
 });
 
 test('the PATH of the unit, if any, decides which Node the service runs', { skip }, async (context) => {
-  for (const [line, expected] of [
-    ['Environment=PATH=/opt/new', /^npm install --global/],
-    ['Environment=A=1 "PATH=/opt/new"', /^npm install --global/],
-    ['Environment=PATH=/opt/old', /needs Node 26.* change the PATH in its unit/],
-    ['Environment=NODE_PATH=/opt/new', /needs Node 26.* link a newer node/],
-    ['#Environment=PATH=/opt/new', /needs Node 26.* link a newer node/],
+  for (const [environment, expected] of [
+    ['PATH=/opt/new', /^npm install --global/],
+    ['A=1 PATH=/opt/new:/opt/old "B=2 3"', /^npm install --global/],
+    ['PATH=/opt/old', /needs Node 26.* change its PATH/],
+    ['PATH=/opt/gone', /would find no Node: change its PATH/],
+    ['NODE_PATH=/opt/new', /needs Node 26.* link a newer node/],
   ] as const) {
     const script = `${withOldServiceNode}
       ln -s "$PWD/stand-ins" /opt/new; ln -s /usr/local/sbin /opt/old
-      mount -t tmpfs tmpfs /etc
-      mkdir -p /etc/systemd/system/mini-dynamo.service.d
-      echo '${line}' > /etc/systemd/system/mini-dynamo.service.d/node.conf
+      echo '${environment}' > environment; stand_in systemctl 'cat environment'
       install_package 2.tgz || true`;
-    assert.match(await run(context, script), expected, line);
+    assert.match(await run(context, script), expected, environment);
   }
 });
 
