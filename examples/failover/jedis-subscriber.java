@@ -9,8 +9,8 @@ static void listen(UnifiedJedis redis, String channel, Consumer<String> handle) 
   while (true) {
     var pubsub = new JedisPubSub() {
       @Override public void onMessage(String from, String message) {
-        // An exception would also return the subscribed connection to the pool.
-        try { handle.accept(message); } catch (RuntimeException error) { error.printStackTrace(); }
+        // Whatever the handler throws would also return the subscribed connection to the pool.
+        try { handle.accept(message); } catch (Throwable error) { error.printStackTrace(); }
       }
     };
     Runnable beat = () -> { if (pubsub.isSubscribed()) pubsub.subscribe(channel); };
