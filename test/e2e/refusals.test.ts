@@ -109,7 +109,7 @@ test(
     };
     const refused = get(String.raw`caf\351`);
     assert.equal(refused.status, 2);
-    assert.match(refused.stderr, /^Argument \d is not UTF-8.*--file.*--base64/s);
+    assert.match(refused.stderr, /^Argument 2 is not UTF-8.*--file.*--base64/s);
     assert.doesNotMatch(refused.stderr, /\uFFFD/);
     assert.match(get(String.raw`\357\277\275`).stderr, /cannot be reached/, 'that very character was typed');
   },
