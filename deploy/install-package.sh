@@ -107,7 +107,9 @@ install_with_npm() {
   command -v npm > /dev/null ||
     refuse "$package contains no Node, and this machine has no npm. Use an archive, or install Node with npm."
   check_node "$PATH" 'Install a newer Node, or use an archive.'
-  unit_path=$(systemctl show --property Environment --value mini-dynamo 2> /dev/null | tr ' ' '\n' | sed -n 's/^PATH=//p')
+  # systemd quotes an entry that has a space or a $.
+  unit_path=$(systemctl show --property Environment --value mini-dynamo 2> /dev/null |
+    grep -oE '"([^"\\]|\\.)*"|[^ ]+' | tr -d '"' | sed -n 's/^PATH=//p')
   remedy='link a newer node and npm into /usr/local/bin'
   if [ -n "$unit_path" ]; then
     remedy='change its PATH with "systemctl edit mini-dynamo"'

@@ -119,12 +119,16 @@ test('the PATH of the unit, if any, decides which Node the service runs', { skip
     ['PATH=/opt/new', /^npm install --global/],
     ['A=1 PATH=/opt/new:/opt/old "B=2 3"', /^npm install --global/],
     ['PATH=/opt/old', /needs Node 26.* change its PATH/],
+    [String.raw`A=1 "PATH=/opt/new:\$PATH"`, /^npm install --global/],
+    ['"PATH=/opt/my tools:/opt/old"', /needs Node 26.* change its PATH/],
+    ['"B=2 PATH=/opt/new"', /needs Node 26.* link a newer node/],
     ['PATH=/opt/gone', /would find no Node: change its PATH/],
     ['NODE_PATH=/opt/new', /needs Node 26.* link a newer node/],
   ] as const) {
     const script = `${withOldServiceNode}
       ln -s "$PWD/stand-ins" /opt/new; ln -s /usr/local/sbin /opt/old
-      echo '${environment}' > environment; stand_in systemctl 'cat environment'
+      printf '%s\\n' '${environment}' > environment
+      stand_in systemctl '[ "$*" = "show --property Environment --value mini-dynamo" ] && cat environment'
       install_package 2.tgz || true`;
     assert.match(await run(context, script), expected, environment);
   }
