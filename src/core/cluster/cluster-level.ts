@@ -17,7 +17,7 @@ export const firstLevel = 1;
 export const baseLevel = 6;
 
 /** The latest level that this release supports. */
-export const latestLevel = 7;
+export const latestLevel = 8;
 
 /** The minimum compatibility level for each feature that the last release does not support. */
 export const featureLevels = {
@@ -25,4 +25,8 @@ export const featureLevels = {
   storedMembers: 7,
   /** A scan asks other nodes for keys without their values (`fetch-keys`). */
   keysWithoutValues: 7,
+  /** One request asks a keeper for the leases on several records. */
+  jointLeases: 8,
+  /** A node asks other nodes how many keys their partitions hold. */
+  keyCounts: 8,
 } as const;
