@@ -183,7 +183,7 @@ export class NodeProcess {
       }
       const { logEntries } = store.status();
       if (clusterFile.state === undefined && logEntries === 0 && config.foundingLevel !== firstLevel) {
-        // Until the members agree on a cluster record, this `head` is the proof that the disk was empty. compat(0.11.0): with a higher
+        // Until the members agree on a cluster record, this `head` is the proof that the disk was empty. compat(0.12.0): with a higher
         // level, that release would take the simulator's cluster id after a rollback.
         const head = { version: initialVersion, level: config.foundingLevel ?? firstLevel };
         await clusterFile.update((state) => ({ ...state, head }));
@@ -334,7 +334,7 @@ export class NodeProcess {
     onRemoved(reason);
   }
 
-  /** Saves the set of partitions for which this node is authoritative. Below level 7, an edit of the nodes file may have changed them. */
+  /** Saves the set of partitions for which this node is authoritative. While the record follows the nodes file, an edit may have changed them. */
   async #saveAuthoritativePartitions(record: ClusterRecord): Promise<void> {
     const { config, observer } = this.#environment;
     const clusterFile = this.#clusterFile;
@@ -413,7 +413,7 @@ function followsNodesFile({ state, isCorrupt }: ClusterFile, store: Store): bool
   return state !== undefined && !isCorrupt && state.record === undefined && !isNewDisk(state, store);
 }
 
-/** compat(0.11.0): until a cluster of that release has stored its members, the nodes file defines them, and must keep every one. */
+/** compat(level 6): until a cluster from that level has stored its members, the nodes file defines them, and must keep every one. */
 function refuseDroppedNodes(ids: readonly NodeId[]): never {
   throw new StoreError(
     'CONFIG_INVALID',

@@ -1,4 +1,4 @@
-/** The nodes file founds a cluster. From level 7, the stored members win over an edit; below it, an edit may only add members. */
+/** The nodes file founds a cluster. Stored members win over an edit. Until a cluster has stored them, an edit may only add members. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -44,7 +44,7 @@ for (const { n, before, after } of [
   { n: 1, before: 2, after: [1, 2, 3] },
   { n: 2, before: 3, after: [1, 2, 3, 4, 5, 6] },
 ]) {
-  test(`below level 7, no value is missing with n = ${n} after the nodes file names ${after.length} nodes instead of ${before} [slow]`, () =>
+  test(`without stored members, no value is missing with n = ${n} after the nodes file names ${after.length} nodes instead of ${before} [slow]`, () =>
     withSimCluster(
       {
         ...followingItsFile,
@@ -62,7 +62,7 @@ for (const { n, before, after } of [
     ));
 }
 
-test('below level 7, a node refuses a nodes file that drops a member, and starts with the former one', () =>
+test('without stored members, a node refuses a nodes file that drops a member, and starts with the former one', () =>
   withSimCluster({ ...followingItsFile, nodes: 4 }, async (harness) => {
     await fill(harness);
     assert.equal(await restartWith(harness, [1, 2, 3]), false);

@@ -15,7 +15,7 @@
  * may be on any W other replicas. The node must also fetch every version that a read has returned (held by R replicas) or that consensus
  * has chosen.
  *
- * **An edited nodes file** could reassign partitions in one go below level 7. Acknowledged writes may then be on former owners, which hand
+ * **An edited nodes file** can reassign partitions at once until the members are stored. Acknowledged writes may then be on former owners, which hand
  * them over (repair/misplaced-data.ts). So if too few replicas are authoritative, this node checks all other members too. A member counts as
  * checked once it has been compared with this node, or has reported that it has no records in the partition.
  *

@@ -111,11 +111,11 @@ export const clusterIdMutations: readonly Mutation[] = [
     tests: ['src/node/members/founding.test.ts'],
   },
   {
-    name: 'level-7-stores-members',
+    name: 'raise-stores-members',
     guarantee: 'an upgraded cluster ignores edits of its node list',
     file: 'src/core/cluster/cluster-record.ts',
-    find: '{ ...next, followsFile: false, n }',
-    replace: '{ ...next, n }',
+    find: 'level, followsFile: false, n }',
+    replace: 'level, n }',
     tests: ['src/node/members/level-upgrade.test.ts'],
   },
   {
@@ -125,14 +125,6 @@ export const clusterIdMutations: readonly Mutation[] = [
     find: '[...record.members, ...remoteNodes].every(',
     replace: '[...record.members, ...remoteNodes.slice(0, 0)].every(',
     tests: ['src/node/members/level-upgrade.test.ts'],
-  },
-  {
-    name: 'level-below-base-is-left',
-    guarantee: 'members of the last release leave a level that this one no longer has',
-    file: 'src/node/members/membership.ts',
-    find: 'version === this.#options.file.versionBelowBaseLevel',
-    replace: 'false',
-    tests: ['test/simulation/older-releases.test.ts'],
   },
   {
     name: 'listed-node-exits',
@@ -175,10 +167,10 @@ export const clusterIdMutations: readonly Mutation[] = [
     tests: ['test/simulation/older-releases.test.ts'],
   },
   {
-    name: 'release-0.6.0-is-refused',
-    guarantee: 'a node of 0.6.0 does not serve beside this release',
+    name: 'older-release-is-refused',
+    guarantee: 'a node of 0.11.0 is told that all nodes must stop for this upgrade',
     file: 'src/protocol/handshake/handshake.ts',
-    find: 'if (isTooOld) return this.#refuseOldRelease();',
+    find: 'if (version < supportedProtocols.oldest) return this.#refuseOldRelease();',
     replace: '',
     tests: ['src/protocol/handshake/handshake.test.ts'],
   },

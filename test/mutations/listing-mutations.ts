@@ -3,17 +3,8 @@
 import type { Mutation } from './mutation.ts';
 
 const reader = 'src/storage/read/merkle-reader.ts';
-const scanTests = ['src/node/requests/coordinator/coordinate-scan.test.ts'];
 
 export const listingMutations: readonly Mutation[] = [
-  {
-    name: 'listing-waits-for-its-level',
-    guarantee: 'during a rolling upgrade, a scan sends no request that the last release lacks',
-    file: 'src/node/requests/coordinator/coordinate-scan.ts',
-    find: 'placement.level >= featureLevels.keysWithoutValues',
-    replace: 'placement.level > 0',
-    tests: scanTests,
-  },
   {
     name: 'listing-resumes-after-a-full-reply',
     guarantee: 'a scan misses no key that did not fit into a reply',

@@ -22,7 +22,7 @@ export const membersMutations: readonly Mutation[] = [
   },
   {
     name: 'nodes-file-takes-out-owners',
-    guarantee: 'below level 7, no node starts with a list that drops a member',
+    guarantee: 'without stored members, no node starts with a list that drops a member',
     file: 'src/node/node-process.ts',
     find: '{ onRemoved: refuseDroppedNodes }',
     replace: '{}',

@@ -7,7 +7,12 @@ import { test, type TestContext } from 'node:test';
 import { latestLevel } from '../../src/core/cluster/cluster-level.ts';
 import { knownPeersPath } from '../../src/storage/node-files/known-peers.ts';
 import { loadPreviousRelease, withoutRelease } from '../support/releases/previous-release.ts';
-import { lastRelease, olderReleases, type Release } from '../support/releases/release-list.ts';
+import {
+  lastRelease,
+  lastReleaseWithSides,
+  olderReleases,
+  type Release,
+} from '../support/releases/release-list.ts';
 import {
   asInProduction,
   awaitOneCluster,
@@ -92,19 +97,57 @@ for (const release of olderReleases) {
   }
 }
 
-const withLastRelease = { skip: withoutRelease(lastRelease) };
+// The last release either inherits level 6 with a nodes file that defines the members, or founds a cluster there that lacks only `n`.
+for (const [origin, foundingLevel] of [
+  ['inherited', 6],
+  ['founded', undefined],
+] as const) {
+  test(
+    `a cluster that the last release has ${origin} and held at level 6 is upgraded node by node, also after a rollback`,
+    { skip: withoutRelease(lastRelease) },
+    (t) =>
+      withRelease(t, lastRelease, { foundingLevel, upgrade: 'manual' }, async (harness) => {
+        const changeSettings = (through: number, prefix: string): Promise<unknown> =>
+          harness.node(through).members.set({ siblings: [{ prefix, redis: 'newest' }] });
+        let invoice = 7000;
+        const restartInTurn = async (
+          release: Parameters<typeof restart>[1],
+          numbers: readonly number[],
+        ): Promise<void> => {
+          for (const number of numbers) {
+            await restart(harness, release, [harness.machine(number)]);
+            await awaitOneCluster(harness);
+            for (const through of [1, 2, 3]) assert.equal(await increment(harness, through), ++invoice);
+          }
+        };
+        await changeSettings(1, 'a/');
+        await put(harness, 1, { invoice: String(invoice) });
+        const held = harness.node(1).members.record;
+        assert.deepEqual([held.level, held.followsFile, held.n], [6, origin === 'inherited', undefined]);
 
-test('the last release leaves a level below 6 once the first node is upgraded', withLastRelease, (t) =>
-  withRelease(t, lastRelease, { upgrade: 'manual' }, async (harness) => {
-    await harness.node(1).members.wish(new Map([[harness.machine(1).id, { weight: 1 }]]));
-    await put(harness, 1, { invoice: '7000' });
-    await harness.machine(3).stop();
-    await restart(harness, 'this release', [harness.machine(1)]);
-    assert.equal(harness.node(2).members.record.level, lastRelease.level);
-    await restart(harness, 'the earlier release');
-    assert.equal(await increment(harness, 1), 7001);
-  }),
-);
+        await restartInTurn('this release', [1]);
+        assert.deepEqual(
+          [1, 2].map((number) => harness.node(number).members.record.level),
+          [7, 6],
+        );
+        await changeSettings(2, 'b/');
+        await restartInTurn('the earlier release', [1]);
+        await restartInTurn('this release', [1, 2]);
+        await changeSettings(1, 'c/');
+        await restartInTurn('the earlier release', [1, 2, 3]);
+        await restartInTurn('this release', [1, 2, 3]);
+        assert.ok(haveLevel(harness, lastRelease.level));
+
+        await harness.node(1).members.upgrade();
+        await until(harness, () => haveLevel(harness, latestLevel));
+        const { id, followsFile, n } = harness.node(3).members.record;
+        assert.deepEqual([id, followsFile, n], [held.id, false, 3]);
+        assert.equal(await increment(harness, 3), ++invoice);
+      }),
+  );
+}
+
+const withSides = { skip: withoutRelease(lastReleaseWithSides) };
 
 /** Checks that n1 and the other nodes keep their own values of `invoice`, until the disks of the others are emptied. */
 async function assertApart(harness: SimHarness, answerOfOthers = '1'): Promise<void> {
@@ -124,25 +167,22 @@ async function assertApart(harness: SimHarness, answerOfOthers = '1'): Promise<v
 }
 
 for (const upgrade of ['automatic', 'manual'] as const) {
-  test(
-    `founders of the last release stay apart from older data, with ${upgrade} upgrades`,
-    withLastRelease,
-    (t) =>
-      withRelease(t, lastRelease, { upgrade }, async (harness) => {
-        await put(harness, 1, { invoice: '7000' });
-        await harness.machine(1).stop();
-        const founders = harness.cluster.nodes.slice(1);
-        for (const machine of founders) machine.replaceDisk();
-        await restart(harness, 'the earlier release', founders);
-        assert.equal(await increment(harness, 2), 1);
-        // Without cluster ids, n1 gets as far as telling the founders that it knows other disks of theirs.
-        await assertApart(harness, upgrade === 'manual' ? 'unavailable' : '1');
-      }),
+  test(`founders of 0.11.0 stay apart from older data, with ${upgrade} upgrades`, withSides, (t) =>
+    withRelease(t, lastReleaseWithSides, { upgrade }, async (harness) => {
+      await put(harness, 1, { invoice: '7000' });
+      await harness.machine(1).stop();
+      const founders = harness.cluster.nodes.slice(1);
+      for (const machine of founders) machine.replaceDisk();
+      await restart(harness, 'the earlier release', founders);
+      assert.equal(await increment(harness, 2), 1);
+      // Without cluster ids, n1 gets as far as telling the founders that it knows other disks of theirs.
+      await assertApart(harness, upgrade === 'manual' ? 'unavailable' : '1');
+    }),
   );
 }
 
-test('nodes that the last release has dropped from the list stay apart', withLastRelease, (t) =>
-  withRelease(t, lastRelease, {}, async (harness) => {
+test('nodes that 0.11.0 has dropped from the list stay apart', withSides, (t) =>
+  withRelease(t, lastReleaseWithSides, {}, async (harness) => {
     relist(harness, [1], { quorum: { n: 1, r: 1, w: 1 } });
     await restart(harness, 'the earlier release');
     await put(harness, 1, { invoice: '7000' });
@@ -153,23 +193,20 @@ test('nodes that the last release has dropped from the list stay apart', withLas
   }),
 );
 
-test(
-  'a dropped node joins on an empty disk, although no member remembers its old one',
-  withLastRelease,
-  (t) =>
-    withRelease(t, lastRelease, { nodes: 4 }, async (harness) => {
-      await put(harness, 1, { invoice: '7000' });
-      relist(harness, [1, 2, 3]);
-      await restart(harness, 'the earlier release');
-      // A restore by that release keeps the list of dropped nodes, but not the known peers.
-      for (const machine of harness.cluster.nodes) {
-        await machine.stop();
-        machine.disk.removeNow(knownPeersPath);
-      }
-      await restart(harness, 'this release');
-      await join(harness, 4);
-      await awaitOneCluster(harness);
-      await apply(harness);
-      assert.equal(await read(harness, 4, 'invoice'), '7000');
-    }),
+test('a dropped node joins on an empty disk, although no member remembers its old one', withSides, (t) =>
+  withRelease(t, lastReleaseWithSides, { nodes: 4 }, async (harness) => {
+    await put(harness, 1, { invoice: '7000' });
+    relist(harness, [1, 2, 3]);
+    await restart(harness, 'the earlier release');
+    // A restore by that release keeps the list of dropped nodes, but not the known peers.
+    for (const machine of harness.cluster.nodes) {
+      await machine.stop();
+      machine.disk.removeNow(knownPeersPath);
+    }
+    await restart(harness, 'this release');
+    await join(harness, 4);
+    await awaitOneCluster(harness);
+    await apply(harness);
+    assert.equal(await read(harness, 4, 'invoice'), '7000');
+  }),
 );

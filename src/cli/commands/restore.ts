@@ -383,7 +383,7 @@ function findMismatch(manifest: BackupManifest, settings: ClusterSettings): stri
   }
   if (replicas !== quorum.n)
     return `The backup has n = ${replicas}, but ${settings.path} has n = ${quorum.n}.`;
-  // compat(0.11.0): the backup of a cluster below level 7 may leave its members to the nodes file.
+  // compat(level 6): the backup of a cluster from that level or a lower one may leave its members to the nodes file.
   if (!record.followsFile) return undefined;
   const [first] = settings.nodes;
   const members = first === undefined ? [] : createNodeConfig(settings, first.id).members;

@@ -4,7 +4,7 @@
  * During a rolling upgrade, nodes run two releases side by side. So a new message or storage format must not be used until every member can
  * read it. The level is stored in the cluster record, so all members enable the features of a new level in the same epoch:
  *
- *   if (record.level >= featureLevels.storedMembers) …
+ *   if (record.level >= featureLevels.jointLeases) …
  *
  * Such a gate lives for one release. The next release raises `baseLevel`, and deletes the gate. That is safe because a level never changes
  * the meaning of stored data.
@@ -14,17 +14,13 @@
 export const firstLevel = 1;
 
 /** The level of the last release, and the lowest at which this one runs. A stored record with a lower level is read as having this one. */
-export const baseLevel = 6;
+export const baseLevel = 7;
 
 /** The latest level that this release supports. */
 export const latestLevel = 8;
 
 /** The minimum compatibility level for each feature that the last release does not support. */
 export const featureLevels = {
-  /** The cluster record stores the members and `n`, so that an edit of the nodes file changes neither. */
-  storedMembers: 7,
-  /** A scan asks other nodes for keys without their values (`fetch-keys`). */
-  keysWithoutValues: 7,
   /** One request asks a keeper for the leases on several records. */
   jointLeases: 8,
   /** A node asks other nodes how many keys their partitions hold. */

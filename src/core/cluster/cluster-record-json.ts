@@ -68,7 +68,7 @@ export function serializeClusterRecord(record: ClusterRecord): string {
 }
 
 /**
- * The record as sent to the CLI. compat(0.11.0): that CLI rejects a record with a higher level, although it needs only the members. So the
+ * The record as sent to the CLI. compat(0.12.0): that CLI rejects a record with a higher level, although it needs only the members. So the
  * level is capped here, and sent separately.
  */
 export function toCliRecord(record: ClusterRecord): unknown {

@@ -215,7 +215,7 @@ test('the CLI of the last release can read a record of any compatibility level',
   assert.deepEqual([baseLevel, latestLevel].map(shown), [initialRecord(3), initialRecord(3)]);
 });
 
-test('the rise to level 7 stores the members and n, and a lower stored level is read as the base level', () => {
+test('a rise of the level stores the members and n, and a lower stored level is read as the base level', () => {
   const first = { ...initialRecord(3), version: 2, level: baseLevel };
   const raise = { level: latestLevel, n: 3 };
   const later = raiseLevel(first, raise);

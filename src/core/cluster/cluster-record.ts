@@ -19,7 +19,7 @@
 import { badRequest, StoreError } from '../errors.ts';
 import { limits } from '../limits.ts';
 import type { Member, NodeConfig, NodeId, QuorumSettings, SharedSettings } from '../config.ts';
-import { baseLevel, featureLevels } from './cluster-level.ts';
+import { baseLevel } from './cluster-level.ts';
 import {
   computePlacement,
   placementFingerprint,
@@ -63,9 +63,12 @@ export interface ClusterRecord {
   readonly founding: number;
   /** The compatibility level; see `cluster-level.ts`. */
   readonly level: number;
-  /** Whether the nodes file still determines the members and owners: before the founding, or in an old cluster below level 7. */
+  /** Whether the nodes file still determines the members and owners: before the founding, or from level 6 or lower until the next raise. */
   readonly followsFile: boolean;
-  /** The replication factor with which the data was written. A cluster with fewer members has fewer copies. Absent below level 7. */
+  /**
+   * The replication factor with which the data was written. A cluster with fewer members has fewer copies. A record from level 6 or lower
+   * may lack it until the next raise.
+   */
   readonly n?: number;
   readonly members: readonly ClusterMember[];
   /** The owners of each partition, in preference order. */
@@ -145,7 +148,7 @@ export function createInitialRecord(
     founding: placementFingerprint(placement),
     level: Math.max(level, baseLevel),
     followsFile: true,
-    ...(level >= featureLevels.storedMembers ? { n: replicationFactor } : {}),
+    n: replicationFactor,
     members: members.map((member) => ({ ...member, disk: '' })),
     owners: Array.from({ length: partitions }, (_, partition) => placement.replicaIds(partition)),
     ...(settings === undefined ? {} : { settings }),
@@ -474,15 +477,17 @@ export function hasLeft({ owners, next }: ClusterRecord, member: ClusterMember):
   return isLeaving(member) && next === undefined && countOwnedPartitions(owners, member.id) === 0;
 }
 
-/** Raises the compatibility level, which all members must support. `n` is the replication factor with which the data was written. */
+/**
+ * Raises the compatibility level, which all members must support. It also stores the members and `n`, the replication factor with which the
+ * data was written, since a record from level 6 or lower may lack both.
+ */
 export function raiseLevel(
   record: ClusterRecord,
   { level, n }: { readonly level: number; readonly n: number },
 ): ClusterRecord {
   throwIfRebalancing(record);
   if (level <= record.level) return record;
-  const next = { ...withNextVersion(record), level };
-  return level >= featureLevels.storedMembers ? { ...next, followsFile: false, n } : next;
+  return { ...withNextVersion(record), level, followsFile: false, n };
 }
 
 /** Updates the cluster-wide settings. Settings that are absent from `settings` keep their values. */

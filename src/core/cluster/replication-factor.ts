@@ -126,7 +126,7 @@ export function formatCopies(count: number): string {
 }
 
 /**
- * compat(0.11.0): a stored record from below level 7 lacks `n`. Whether its copies may be missing for lack of members; true unless the
+ * compat(level 6): a stored record from that level or a lower one lacks `n`. Whether its copies may be missing for lack of members; true unless the
  * record rules it out.
  */
 function mayHaveShrunk(record: ClusterRecord, w: number): boolean {

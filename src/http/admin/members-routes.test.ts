@@ -89,7 +89,7 @@ test('an operator raises the compatibility level, and a node that does not suppo
   assert.equal(older.status, 400);
   assert.match(
     older.body.message,
-    /earlier version, which supports up to compatibility level 6, but this cluster is at level \d/,
+    /earlier version, which supports up to compatibility level 7, but this cluster is at level 8/,
   );
 });
 

@@ -83,17 +83,17 @@ test('an empty node serves as soon as it has met one member', () =>
     assert.equal((await harness.node(3).put({ key: bytes('a'), value: bytes('b'), w: 1 })).kind, 'stored');
   }));
 
-for (const [upgrade, level, n] of [
-  ['automatic', latestLevel, 3],
-  ['manual', baseLevel, undefined],
+for (const [upgrade, level] of [
+  ['automatic', latestLevel],
+  ['manual', baseLevel],
 ] as const) {
-  test(`with ${upgrade} upgrades, one version of the record stores the id, the members and the groups`, () =>
+  test(`with ${upgrade} upgrades, one version of the record stores the id, the members, n and the groups`, () =>
     withSimCluster({ ...asInProduction, upgrade, groups }, async (harness) => {
       await awaitOneCluster(harness);
       const { record } = harness.node(3).members;
       assert.deepEqual(
         [record.version, record.level, record.followsFile, record.n, record.settings],
-        [2, level, false, n, { groups, wholeGroups: groups }],
+        [2, level, false, 3, { groups, wholeGroups: groups }],
       );
     }));
 }

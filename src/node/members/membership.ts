@@ -606,9 +606,6 @@ export class Membership {
     if (regionEdit !== undefined) return ifUnchanged(regionEdit);
     if (this.#withOwnAddresses(record) !== record && hasVoterMajority(record, isUp))
       return (current) => this.#withOwnAddresses(current);
-    // compat(0.11.0): members of that release stay at a stored level below `baseLevel` until they get a new version.
-    if (version === this.#options.file.versionBelowBaseLevel && hasVoterMajority(record, isUp))
-      return ifUnchanged(withNextVersion);
     if (next === undefined) {
       if (this.levelUpgrade.canAssignClusterId(record))
         return ifUnchanged((current) => this.levelUpgrade.assignClusterId(current));
@@ -673,7 +670,7 @@ export class Membership {
 }
 
 /**
- * compat(0.11.0): while a record follows the nodes file, the members agree only on its header. A proposal that was accepted before an edit of that file
+ * compat(level 6): while a record follows the nodes file, the members agree only on its header. A proposal that was accepted before an edit of that file
  * must not bring back the former members. If it changes the members itself, it is void: its owners lack the writes since the edit.
  */
 function withListedMembers(proposal: ClusterRecord, base: ClusterRecord): ClusterRecord {

@@ -214,30 +214,30 @@ test('nodes of two releases talk as one cluster', () =>
 
 test('once the compatibility level has risen, a node of an earlier release is refused with the reason', () =>
   withPair(async (risen, older) => {
-    older.options = { protocolRange: () => ({ oldest: 14, latest: 14 }) };
+    older.options = { protocolRange: () => ({ oldest: 14, latest: 15 }) };
     const handler = new RecordingHandler();
     await risen.transport.start(handler);
     await older.transport.start(new RecordingHandler());
     await handler.untilCount('connected', 1);
-    risen.transport.setPeers([{ id: n2, address: `127.0.0.1:${older.port}` }], { version: 2, level: 7 });
+    risen.transport.setPeers([{ id: n2, address: `127.0.0.1:${older.port}` }], { version: 2, level: 8 });
     await handler.untilCount('disconnected', 1);
     await older.observer.untilLogged(
       'peer.refused-us',
-      /needs protocol version 15 or later.* upgrade that node/,
+      /needs protocol version 16 or later.* upgrade that node/,
     );
   }));
 
 test('a node that its peers no longer dial asks them, and learns of its removal', () =>
   withPair(async (first, second) => {
     second.options = { probeIntervalMs: 20 };
-    first.transport.setPeers([], { version: 2, level: 6 });
+    first.transport.setPeers([], { version: 2, level: 7 });
     const handler = new RecordingHandler();
     await first.transport.start(new RecordingHandler());
     await second.transport.start(handler);
     await second.observer.untilLogged('peer.refused-us', /^UNKNOWN_NODE: n1 does not know node n2/);
     assert.equal(handler.unknownTo[0], 'n1 2');
     // A peer that simply has not dialled yet does not accept a connection in the wrong direction.
-    first.transport.setPeers([{ id: n2, address: `127.0.0.1:${second.port}` }], { version: 3, level: 6 });
+    first.transport.setPeers([{ id: n2, address: `127.0.0.1:${second.port}` }], { version: 3, level: 7 });
     await handler.untilCount('connected', 1);
   }));
 
@@ -245,12 +245,12 @@ test('a peer that connects before it is dialled causes no warning', (context) =>
   withPair(async (first, second) => {
     second.options = { probeIntervalMs: 5 };
     const refusing = await refusingPort(context);
-    first.transport.setPeers([{ id: n2, address: `127.0.0.1:${refusing}` }], { version: 2, level: 6 });
+    first.transport.setPeers([{ id: n2, address: `127.0.0.1:${refusing}` }], { version: 2, level: 7 });
     await first.transport.start(new RecordingHandler());
     const handler = new RecordingHandler();
     await second.transport.start(handler);
     await first.observer.untilCounted('peers.asking', 1);
-    first.transport.setPeers([{ id: n2, address: `127.0.0.1:${second.port}` }], { version: 3, level: 6 });
+    first.transport.setPeers([{ id: n2, address: `127.0.0.1:${second.port}` }], { version: 3, level: 7 });
     await handler.untilCount('connected', 1);
     assert.deepEqual(first.observer.messages('peer.refused'), []);
   }));
@@ -263,12 +263,12 @@ test('a new member is dialled, and a removed member is disconnected', () =>
     await Promise.all([second, third].map((member) => member.transport.start(new RecordingHandler())));
     await handler.untilCount('connected', 2);
     const placeOf = ({ id, port }: TcpMember): PeerEndpoint => ({ id, address: `127.0.0.1:${port}` });
-    first.transport.setPeers([placeOf(second)], { version: 2, level: 6 });
+    first.transport.setPeers([placeOf(second)], { version: 2, level: 7 });
     await handler.untilCount('disconnected', 1);
     assert.deepEqual([first.transport.isConnected(n2), first.transport.isConnected(third.id)], [true, false]);
     const stranger = await RawPeer.connect(first.port);
     await stranger.write(Buffer.concat([encodePreface(), encodeGreeting(createHello(third.id))]));
     await first.observer.untilLogged('peer.refused', /n1 does not know node n3/);
-    first.transport.setPeers([placeOf(second), placeOf(third)], { version: 3, level: 6 });
+    first.transport.setPeers([placeOf(second), placeOf(third)], { version: 3, level: 7 });
     await handler.untilCount('connected', 3);
   }));

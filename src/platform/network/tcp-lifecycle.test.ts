@@ -37,7 +37,7 @@ function transportOf(
     clusterName: 'test',
     epoch: 1,
     fingerprint: 1,
-    record: { version: 1, level: 6 },
+    record: { version: 1, level: 7 },
     frameBytesMax: 2_000_000,
     clock: new SystemClock(),
     random: new SystemRandom(),
@@ -395,7 +395,7 @@ function spawnNode(
     import { SystemRandom } from ${url('../system-random.ts')};
     const clock = new SystemClock();
     const observer = { log() {}, count() {} };
-    const options = { clusterName: 'test', epoch: 1, fingerprint: 1, record: { version: 1, level: 6 }, frameBytesMax: 2_000_000, handshakeTimeoutMs: 3_600_000,
+    const options = { clusterName: 'test', epoch: 1, fingerprint: 1, record: { version: 1, level: 7 }, frameBytesMax: 2_000_000, handshakeTimeoutMs: 3_600_000,
       clock, random: new SystemRandom(), observer, self: { id: ${JSON.stringify(options.id)}, incarnation: 1, life: 1, log: { generation: 'k3f9xa', since: 0, entries: 0 } },
       peers: ${JSON.stringify(options.peers)} };
     const transport = new TcpTransport(options);

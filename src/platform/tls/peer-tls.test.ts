@@ -328,7 +328,7 @@ function diallerOf(port: number, observer: Observer): TcpTransport {
     ...createHello(n1),
     self: createHello(n1),
     peers: [{ id: n2, host: '127.0.0.1', port }],
-    record: { version: 1, level: 6 },
+    record: { version: 1, level: 7 },
     tls: tlsOf(n1),
     lookup,
     frameBytesMax: 1_000,

@@ -60,7 +60,7 @@ export interface ProtocolRange {
 }
 
 /** The protocol version of `baseLevel`. Each later level (`core/cluster/cluster-level.ts`) adds one to the version. */
-const baseVersion = 14;
+const baseVersion = 15;
 
 /** The range of protocol versions that this release supports in a cluster at this compatibility level. */
 export function protocolRangeAt(level: number): ProtocolRange {
@@ -140,14 +140,14 @@ export interface Hello extends IncarnationWithLog {
   readonly siblings: string;
   /** Absent for `murmur3`. */
   readonly partitioner?: PartitionerName;
-  /** The sender's release, which travels in a message of its own. Absent before 0.12.0. */
+  /** The sender's release, which travels in a message of its own. */
   readonly release?: string;
 }
 
 export type HandshakeMessage =
   | { readonly kind: 'preface'; readonly version: number }
   | { readonly kind: 'hello'; readonly hello: Hello }
-  | { readonly kind: 'release'; readonly release: string | undefined; readonly isTooOld: boolean }
+  | { readonly kind: 'release'; readonly release: string | undefined }
   | { readonly kind: 'welcome' }
   | { readonly kind: 'refusal'; readonly refusal: HandshakeRefusal };
 
@@ -183,9 +183,7 @@ export function encodeHello(hello: Hello): Uint8Array {
 }
 
 export function encodeRelease(release: string | undefined): Uint8Array {
-  // compat(0.11.0): that release requires these fields. With them, its founders never merge their writes into this node's data.
-  const lineageReport = { floorMs: Number.MAX_SAFE_INTEGER, hasRegions: false, groupsChecksum: 0 };
-  return encodeMessage(kindRelease, new TextEncoder().encode(JSON.stringify({ release, ...lineageReport })));
+  return encodeMessage(kindRelease, new TextEncoder().encode(JSON.stringify({ release })));
 }
 
 export function encodeWelcome(): Uint8Array {
@@ -302,15 +300,14 @@ export class HandshakeReader {
 }
 
 function decodeRelease(body: Uint8Array): HandshakeMessage {
-  let fields: UnknownFields<{ release: string; hasRegions: boolean }>;
+  let fields: UnknownFields<{ release: string }>;
   try {
     fields = asObject(JSON.parse(new TextDecoder().decode(body)));
   } catch {
     throw invalidFrameError('the release in the handshake is not JSON');
   }
   const release = typeof fields.release === 'string' ? sanitize(fields.release) : undefined;
-  // compat(0.11.0): 0.6.0 to 0.11.0 have one protocol version, and only 0.6.0 lacks `hasRegions`.
-  return { kind: 'release', release, isTooOld: release === undefined && fields.hasRegions === undefined };
+  return { kind: 'release', release };
 }
 
 function decodeHello(body: Uint8Array): Hello {

@@ -401,8 +401,8 @@ test('two releases speak the latest version that both know', () => {
   assert.deepEqual(versionsOf(later, late), [9, 9]);
   assert.deepEqual(versionsOf(early, later), ['refused-by-peer', 'refused']);
   assert.deepEqual(versionsOf(later, early), ['refused', 'refused-by-peer']);
-  const released = { oldest: 7, latest: 14 };
-  assert.deepEqual(versionsOf(released, protocolRangeAt(baseLevel)), [14, 14]);
+  const released = { oldest: 14, latest: 15 };
+  assert.deepEqual(versionsOf(released, protocolRangeAt(baseLevel)), [15, 15]);
   assert.deepEqual(versionsOf(released, protocolRangeAt(latestLevel)), ['refused-by-peer', 'refused']);
   const { latest } = protocolRangeAt(latestLevel);
   assert.deepEqual(
@@ -532,7 +532,7 @@ test('a release survives its encoding, and a changed byte gives a valid message 
   const releases = fc.stringMatching(/^\d{1,3}\.\d{1,3}\.\d{1,3}$/);
   const property = fc.property(releases, fc.nat(), fc.nat(255), (release, position, byte) => {
     const bytes = encodeRelease(release);
-    assert.deepEqual(decodeAfterPreface(bytes), { kind: 'release', release, isTooOld: false });
+    assert.deepEqual(decodeAfterPreface(bytes), { kind: 'release', release });
     try {
       decodeAfterPreface(bytes.with(position % bytes.length, byte));
     } catch (error) {
@@ -543,16 +543,16 @@ test('a release survives its encoding, and a changed byte gives a valid message 
 });
 
 for (const [release, version, report, isRefused] of [
-  ['0.5.0', 13, undefined, true],
-  ['0.6.0', 14, { floorMs: 0, groupsChecksum: 0 }, true],
-  ['0.11.0', 14, { floorMs: 0, hasRegions: false, groupsChecksum: 0 }, false],
+  ['0.11.0', 14, { floorMs: 0, hasRegions: false, groupsChecksum: 0 }, true],
+  ['0.12.0', 15, { release: '0.12.0', floorMs: 0, hasRegions: false, groupsChecksum: 0 }, false],
 ] as const) {
   test(`a node of ${release} is ${isRefused ? 'told to stop all nodes' : 'admitted'}`, () => {
-    const body = Buffer.from(JSON.stringify(report ?? {}));
+    const body = Buffer.from(JSON.stringify(report));
     const greeting = [encodePreface(version), encodeHello(hello(n1)), Uint8Array.of(7, 0, body.length), body];
     const acceptor = new Handshake(context(hello(n2)), () => undefined);
     const outcome = acceptor.push(Buffer.concat([...greeting, encodeWelcome()]));
     assert.equal(outcome?.kind, isRefused ? 'refused' : 'open');
-    if (outcome.kind === 'refused') assert.match(outcome.refusal.message, /0\.6\.0 or older.*stop all nodes/);
+    if (outcome.kind === 'refused')
+      assert.match(outcome.refusal.message, /0\.11\.0 or older.*stop all nodes/);
   });
 }

@@ -144,8 +144,7 @@ export class Handshake {
       case 'release': {
         if (this.#partialHello === undefined || this.#peerHello !== undefined)
           return this.#refuseUnexpected('an unexpected release message');
-        const { release, isTooOld } = message;
-        if (isTooOld) return this.#refuseOldRelease();
+        const { release } = message;
         return this.#onHello({ ...this.#partialHello, ...(release === undefined ? {} : { release }) });
       }
       case 'welcome':
@@ -207,7 +206,7 @@ export class Handshake {
     return this.#refuse({
       code: 'VERSION_UNSUPPORTED',
       message:
-        `the other end runs release 0.6.0 or older, which cannot run beside ${this.#context.self.id}: stop all nodes, and then start ` +
+        `the other end runs release 0.11.0 or older, which cannot run beside ${this.#context.self.id}: stop all nodes, and then start ` +
         'them with the new release. See docs/operations/upgrades.md',
     });
   }

@@ -72,18 +72,11 @@ export class ClusterFile {
   #saveQueue: Promise<void> = Promise.resolve();
   /** Whether the file was corrupt when opened, in which case a Paxos vote may have been lost. */
   readonly isCorrupt: boolean;
-  /** The version of the record, if it was stored with a level below `baseLevel` when the file was opened. */
-  readonly versionBelowBaseLevel: number | undefined;
 
-  private constructor(
-    disk: Disk,
-    state: ClusterState | undefined,
-    found: { readonly isCorrupt?: true; readonly versionBelowBaseLevel?: number | undefined },
-  ) {
+  private constructor(disk: Disk, state: ClusterState | undefined, found: { readonly isCorrupt: boolean }) {
     this.#disk = disk;
     this.#state = state;
-    this.isCorrupt = found.isCorrupt === true;
-    this.versionBelowBaseLevel = found.versionBelowBaseLevel;
+    this.isCorrupt = found.isCorrupt;
   }
 
   /** Throws `FORMAT_UNSUPPORTED` if the file has the format of a newer release. Disk errors are rethrown. */
@@ -91,7 +84,7 @@ export class ClusterFile {
     try {
       const content = await readChecksummed(disk, clusterFile);
       const state = content === undefined ? await readLegacyState(disk) : parseState(content);
-      return new ClusterFile(disk, state, { versionBelowBaseLevel: findVersionBelowBaseLevel(content) });
+      return new ClusterFile(disk, state, { isCorrupt: false });
     } catch (error) {
       if (!(error instanceof CorruptFileError)) throw error;
       if (error.format !== undefined && error.format > clusterFileFormat) {
@@ -215,13 +208,6 @@ function parseState(content: string): ClusterState {
     ...(dropped === undefined ? {} : { dropped }),
     ...(gone === undefined ? {} : { gone }),
   };
-}
-
-function findVersionBelowBaseLevel(content = '{}'): number | undefined {
-  type Header = Partial<ClusterRecordHeader>;
-  const { record, head } = JSON.parse(content) as { readonly record?: Header; readonly head?: Header };
-  const { version = initialVersion, level = firstLevel } = record ?? head ?? {};
-  return version > initialVersion && level < baseLevel ? version : undefined;
 }
 
 async function readLegacyState(disk: Disk): Promise<ClusterState | undefined> {

@@ -8,7 +8,7 @@ import { id, until } from './membership-helpers.ts';
 import { bytes, kill, readText, second, type SimHarness } from './sim-harness.ts';
 
 export const asInProduction = { foundingLevel: undefined } as const;
-/** A cluster of the last release, whose nodes file still defines the members. */
+/** A cluster at the level of the last release, whose nodes file still defines the members. */
 export const followingItsFile = { foundingLevel: baseLevel, upgrade: 'manual' } as const;
 export const single = { nodes: 1, quorum: { n: 1, r: 1, w: 1 } } as const;
 

@@ -23,10 +23,13 @@ import renamed from './renamed-members.json' with { type: 'json' };
 const repository = path.join(import.meta.dirname, '../../..');
 const run = promisify(execFile);
 
-/** The modules that export `latestLevel` and most members of `OtherRelease`, by their paths in the earlier releases. */
+/** The last level whose releases have the folder `replica` in place of `node`, and the levels in `core/ring`. */
+const lastLevelWithFormerFolders = 6;
+
+/** The modules that export `latestLevel` and most members of `OtherRelease`. */
 const entryPoints = [
-  'core/ring/cluster-level.ts',
-  'replica/node-process.ts',
+  'core/cluster/cluster-level.ts',
+  'node/node-process.ts',
   'storage/caches/store-caches.ts',
   'storage/log-store.ts',
 ];
@@ -41,7 +44,7 @@ const levelOfRenames = 5;
 /** Class members that the simulator uses, and that have other names in releases below `levelOfRenames`. */
 const renamedMembers: readonly RenamedMember[] = [
   { file: 'storage/log-store.ts', type: 'LogStore', former: 'claims', present: 'storedPromises' },
-  { file: 'replica/node.ts', type: 'DynamoNode', former: 'takesSteps', present: 'supportsTransactions' },
+  { file: 'node/node.ts', type: 'DynamoNode', former: 'takesSteps', present: 'supportsTransactions' },
   { file: 'core/record/record.ts', type: 'StoredRecord', former: 'isOpen', present: 'isIntent' },
 ];
 
@@ -55,7 +58,7 @@ const admissionDefaults: Partial<AdmissionApi> & ThisType<AdmissionApi> = {
 };
 
 /** Packages that a release imports at run time but lists as development dependencies, because its build bundles them. */
-const bundledPackages = ['commander', 'wasmoon-lua5.1', 'zod'];
+const bundledPackages = ['@exodus/bytes', 'commander', 'jsonc-parser', 'undici', 'wasmoon-lua5.1', 'zod'];
 
 type Manifest = Readonly<Record<'dependencies' | 'devDependencies', Readonly<Record<string, string>>>>;
 
@@ -98,11 +101,12 @@ export async function loadPreviousRelease({
   const lines = [
     ...entryPoints.map((file) => `export * from './${file}';`),
     hasFormerNames
-      ? "export * from './replica/caches/serve-caches.ts';"
-      : "export { startCaches as serveCaches } from './replica/caches/start-caches.ts';",
+      ? "export * from './node/caches/serve-caches.ts';"
+      : "export { startCaches as serveCaches } from './node/caches/start-caches.ts';",
     ...renamedMembers.map(({ file, type }) => `export { ${type} } from './${file}';`),
   ];
-  await writeFile(entry, lines.join('\n'));
+  const source = lines.join('\n');
+  await writeFile(entry, level <= lastLevelWithFormerFolders ? withFormerFolders(source) : source);
   const outfile = path.join(folder, 'simulated-release.mjs');
   await bundleRelease(entry, outfile, hasFormerNames);
   const loaded = (await import(pathToFileURL(outfile).href)) as OtherRelease & {
@@ -118,6 +122,10 @@ export async function loadPreviousRelease({
   if (level < levelOfPartitioners) Object.defineProperty(prototype, 'partitioner', { value: murmur3 });
   Object.assign(prototype, admissionDefaults);
   return { nodes: { ...loaded, level }, folder };
+}
+
+function withFormerFolders(source: string): string {
+  return source.replaceAll("'./node/", "'./replica/").replaceAll("'./core/cluster/", "'./core/ring/");
 }
 
 /**

@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readsAsDeleted } from '../../../core/record/record.ts';
-import { baseLevel, latestLevel } from '../../../core/cluster/cluster-level.ts';
 import { compareTokens, murmurHash, type Token } from '../../../core/ring/token.ts';
 import { tap, withOverrides } from '../../../sim/with-overrides.ts';
 import type { Store } from '../../../storage/store.ts';
@@ -115,61 +114,41 @@ test('a scan shows the newest version of keys that this node lacks', () =>
     );
   }));
 
-test('no key is skipped when replies are truncated because values are large [slow]', () =>
-  withSimCluster(
-    { hintedHandoff: false, antiEntropy: false, foundingLevel: baseLevel, upgrade: 'manual' },
-    async (harness) => {
-      const { node, cluster, machine, world } = harness;
-      const long = new Uint8Array(90_000);
-      await writeKeys(node(1), 0, 40, long);
-      await world.sleep(second);
-      await loseThird(harness);
-      // The third replica lacks these keys, so its lists reach further than those of the others.
-      await writeKeys(node(1), 40, 90, long);
-      cluster.start(machine(3));
-      assert.equal(await cluster.waitUntil(() => machine(3).isServing, 5 * second), true);
-      await world.sleep(2 * second);
-      const { entries } = await scanAll(node(2), 10);
-      assert.deepEqual(namesOf(entries), names(0, 90));
-    },
-  ));
-
 for (const nodes of [3, 5]) {
-  for (const level of [baseLevel, latestLevel]) {
-    test(`at level ${level}, a scan of ${nodes} nodes that differ ${level === baseLevel ? 'sends only requests of the last release' : 'reads no value'}`, () => {
-      let [keyCount, recordCount] = [0, 0];
-      const wrapStore = (store: Store): Store =>
-        withOverrides(store, {
-          readTokens: (tokens, bytesMax) => (
-            (recordCount += tokens.length),
-            store.readTokens(tokens, bytesMax)
-          ),
-          readKeys: (tokens, options) =>
-            tap(store.readKeys(tokens, options), ({ keys, records }) => {
-              keyCount += keys.length;
-              recordCount += records.length;
-            }),
-        });
-      const options = { nodes, wrapStore, hintedHandoff: false, antiEntropy: false };
-      return withSimCluster({ ...options, foundingLevel: level, upgrade: 'manual' }, async (harness) => {
-        const { node, cluster, machine, world } = harness;
-        await writeKeys(node(1), 0, 30);
-        await loseThird(harness);
-        await writeKeys(node(1), 30, 40);
-        for (let index = 0; index < 10; index++) await node(1).delete({ key: keyOf(index) });
-        const expiresAtMs = Math.round(node(1).wallNow()) + 1_000;
-        await node(1).put({ key: keyOf(10), value: someValue, expiresAtMs });
-        cluster.start(machine(3));
-        await world.sleep(4 * second);
-        for (let number = 1; number <= nodes; number++) {
-          const { entries } = await scanAll(node(number), 7);
-          const live = entries.filter(({ fingerprint }) => !readsAsDeleted(fingerprint, node(1).wallNow()));
-          assert.deepEqual(namesOf(live), names(11, 40));
-        }
-        assert.equal(level === baseLevel ? keyCount : recordCount, 0);
+  test(`a scan of ${nodes} nodes that differ reads no value`, () => {
+    let [keyCount, recordCount] = [0, 0];
+    const wrapStore = (store: Store): Store =>
+      withOverrides(store, {
+        readTokens: (tokens, bytesMax) => (
+          (recordCount += tokens.length),
+          store.readTokens(tokens, bytesMax)
+        ),
+        readKeys: (tokens, options) =>
+          tap(store.readKeys(tokens, options), ({ keys, records }) => {
+            keyCount += keys.length;
+            recordCount += records.length;
+          }),
       });
+    const options = { nodes, wrapStore, hintedHandoff: false, antiEntropy: false };
+    return withSimCluster(options, async (harness) => {
+      const { node, cluster, machine, world } = harness;
+      await writeKeys(node(1), 0, 30);
+      await loseThird(harness);
+      await writeKeys(node(1), 30, 40);
+      for (let index = 0; index < 10; index++) await node(1).delete({ key: keyOf(index) });
+      const expiresAtMs = Math.round(node(1).wallNow()) + 1_000;
+      await node(1).put({ key: keyOf(10), value: someValue, expiresAtMs });
+      cluster.start(machine(3));
+      await world.sleep(4 * second);
+      for (let number = 1; number <= nodes; number++) {
+        const { entries } = await scanAll(node(number), 7);
+        const live = entries.filter(({ fingerprint }) => !readsAsDeleted(fingerprint, node(1).wallNow()));
+        assert.deepEqual(namesOf(live), names(11, 40));
+      }
+      assert.ok(keyCount > 0);
+      assert.equal(recordCount, 0);
     });
-  }
+  });
 }
 
 test('no key is skipped when replies are truncated because keys are long [slow]', () =>

@@ -25,7 +25,6 @@ import { limits } from '../../../core/limits.ts';
 import { copyKey } from '../../../core/record/key-bytes.ts';
 import { supersedes } from '../../../core/record/merge.ts';
 import { verifyRecord, type StoredRecord } from '../../../core/record/record.ts';
-import { featureLevels } from '../../../core/cluster/cluster-level.ts';
 import { currentReplicas } from '../../../core/ring/placement.ts';
 import {
   compareTokens,
@@ -503,15 +502,14 @@ class PageScan {
   }
 
   async #fetchTokens(replicaId: NodeId, tokens: readonly Token[]): Promise<FetchedKeys | undefined> {
-    const { placement, checksum } = this.#nodeContext;
-    const kind = placement.level >= featureLevels.keysWithoutValues ? 'fetch-keys' : 'fetch-tokens';
-    const reply = await this.#call(replicaId, { kind, timeoutMs: this.#timeoutMs, tokens });
-    if (reply.kind !== 'keys' && reply.kind !== 'records') {
+    const { checksum } = this.#nodeContext;
+    const reply = await this.#call(replicaId, { kind: 'fetch-keys', timeoutMs: this.#timeoutMs, tokens });
+    if (reply.kind !== 'keys') {
       this.#failedReplicas.add(replicaId);
       return undefined;
     }
     const keys = reply.records.filter((record) => verifyRecord(record, checksum)).map(toFetchedKey);
-    return { keys: reply.kind === 'keys' ? [...reply.keys, ...keys] : keys, next: reply.next };
+    return { keys: [...reply.keys, ...keys], next: reply.next };
   }
 
   #call(replicaId: NodeId, request: MerkleRequest): Promise<CallResult> {
