@@ -52,6 +52,7 @@ export const hintsSchema = z.object({ count: z.number(), last_error: z.string() 
 const fileSettingsSchema = z.object({
   path: z.string(),
   values: z.record(z.string(), z.string()),
+  /** compat(0.12.0): that release reports the quorum settings that its file leaves out here, and not in `values`. */
   defaults: z.record(z.string(), z.string()).optional(),
 });
 /** The nodes file or `joined.json` of a node, and what it set when the node started. Each value is JSON. */

@@ -142,7 +142,7 @@ export type WriteOutcome<K extends Key = Key> = KeyOutcome<K, Written>;
 /** The default TTL of the result that `once` stores. */
 const onceTtlMs = 24 * 60 * 60 * 1_000;
 
-// compat(0.11.0): a mock that returns a plain `Client` must be assignable to `typeof connect`. The first overload is generic, because
+// A mock that returns a plain `Client` must be assignable to `typeof connect`. The first overload is generic, because
 // TypeScript ignores type parameters when it compares overloads. The second has the same type parameter, or else a mock such as
 // `(nodes, options) => …` would need type annotations. `ReturnType` and `Parameters` see the last overload.
 /* oxlint-disable typescript/no-unnecessary-type-parameters -- see above */
@@ -665,7 +665,7 @@ export class Client<K extends Key = Key> {
     return await publishMessage(this.#session, channel, message, options);
   }
 
-  /* oxlint-disable typescript/no-unnecessary-type-parameters -- compat(0.11.0): as for `connect`, so that an override may return a plain `Subscription` */
+  /* oxlint-disable typescript/no-unnecessary-type-parameters -- as for `connect`, so that an override may return a plain `Subscription` */
   /**
    * Subscribes to pub/sub channels, and calls `listener` for each message published from now on. Delivery is at most
    * once, and in order per publisher. The subscription moves to another node if its node fails.

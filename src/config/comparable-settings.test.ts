@@ -7,10 +7,7 @@ import { fileSchema } from './nodes-schema.ts';
 
 function list(fields: object): Readonly<Record<string, string>> {
   const nodes = [1, 2, 3].map((number) => ({ id: `n${number}`, addr: `127.0.0.1:${number}` }));
-  const { values, defaults } = listComparableSettings(
-    parseNodesFile(JSON.stringify({ nodes, ...fields }), 'nodes.json'),
-  );
-  return { ...defaults, ...values };
+  return listComparableSettings(parseNodesFile(JSON.stringify({ nodes, ...fields }), 'nodes.json')).values;
 }
 
 test('every field of the nodes file is compared, except those that may differ', () => {

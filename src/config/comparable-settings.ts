@@ -9,14 +9,9 @@ import { formatDurability, type ClusterSettings } from './cluster-settings.ts';
 
 /** Each value is JSON, under its name in the file. Lists are sorted. */
 export interface ComparableSettings {
-  /** Defaults are applied, except those in `defaults`. */
+  /** Defaults are applied. */
   readonly values: Readonly<Record<string, string>>;
-  /** The values of the quorum settings that the file leaves out. */
-  readonly defaults: Readonly<Record<string, string>>;
 }
-
-/** compat(0.11.0): that release has other defaults for these, so its nodes would seem to have other files. */
-const changedDefaults: ReadonlySet<string> = new Set(['r', 'w', 'quorumMode']);
 
 export function listComparableSettings(settings: ClusterSettings): ComparableSettings {
   const { config } = settings;
@@ -38,10 +33,5 @@ export function listComparableSettings(settings: ClusterSettings): ComparableSet
     ...Object.fromEntries(Object.entries(config.timing).map(([name, value]) => [`timing.${name}`, value])),
   };
   const entries = Object.entries(values).map(([name, value]) => [name, JSON.stringify(value)] as const);
-  const isDefault = ([name]: readonly [string, string]): boolean =>
-    changedDefaults.has(name) && !(name in settings.sharedFields);
-  return {
-    values: Object.fromEntries(entries.filter((entry) => !isDefault(entry))),
-    defaults: Object.fromEntries(entries.filter(isDefault)),
-  };
+  return { values: Object.fromEntries(entries) };
 }

@@ -4,8 +4,6 @@
  *
  *   26 record   u32 timeout ms · {"step":"ask"} or "tell", "prepare", "accept", with its other fields
  *  154 record   {"version":7,"disk":"k3f9xa",…}
- *
- * compat(0.11.0): that release sends a record as `{"later":{…}}`, but reads it without the envelope too.
  */
 
 import type { NodeId, QuorumSettings } from '../core/config.ts';
@@ -71,11 +69,11 @@ function decodeRecordRequest(bytes: Uint8Array): ClusterRecordRequest {
   const { step, version, ballot, record } = fields;
   const base = { kind: 'record', timeoutMs } as const;
   if (step === 'ask') return { ...base, step };
-  if (step === 'tell') return { ...base, step, record: parseWithEnvelope(record) };
+  if (step === 'tell') return { ...base, step, record: parseRecord(record) };
   if (typeof version !== 'number') throw invalidFrame('a cluster record request has no version');
   if (step === 'prepare') return { ...base, step, version, ballot: parseBallot(ballot) };
   if (step === 'accept')
-    return { ...base, step, version, ballot: parseBallot(ballot), record: parseWithEnvelope(record) };
+    return { ...base, step, version, ballot: parseBallot(ballot), record: parseRecord(record) };
   throw invalidFrame('unknown kind of cluster record request');
 }
 
@@ -106,11 +104,11 @@ function decodeRecordReply(bytes: Uint8Array): ClusterRecordReply {
     ...(typeof program === 'string' ? { program } : {}),
     ...(quorum === undefined ? {} : { quorum: parseQuorum(quorum) }),
     ...(awaitsOperator === true ? { awaitsOperator } : {}),
-    ...(record === undefined ? {} : { record: parseWithEnvelope(record) }),
+    ...(record === undefined ? {} : { record: parseRecord(record) }),
     ...(promised === undefined ? {} : { promised: parseBallot(promised) }),
     ...(accepted === undefined
       ? {}
-      : { accepted: { ballot: parseBallot(ballot), record: parseWithEnvelope(accepted) } }),
+      : { accepted: { ballot: parseBallot(ballot), record: parseRecord(accepted) } }),
   };
 }
 
@@ -137,9 +135,8 @@ function serializeBody(fields: object, record: ClusterRecord | undefined, accept
   return `{${[fieldsJson, ...records].filter((text) => text !== '').join(',')}}`;
 }
 
-function parseWithEnvelope(value: unknown): ClusterRecord {
-  const hasEnvelope = typeof value === 'object' && value !== null && 'later' in value;
-  return parseClusterRecord(JSON.stringify(hasEnvelope ? value.later : value));
+function parseRecord(value: unknown): ClusterRecord {
+  return parseClusterRecord(JSON.stringify(value));
 }
 
 function parseBallot(value: unknown): Ballot {

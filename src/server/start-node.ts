@@ -65,7 +65,7 @@ export interface NodeOptions {
 export interface ApplicationNode extends AsyncDisposable {
   /** The node's base URL. Its `/ready` endpoint reports whether the node can serve reads and writes. */
   readonly url: string;
-  /* oxlint-disable typescript/no-unnecessary-type-parameters -- compat(0.11.0): as for `connect` */
+  /* oxlint-disable typescript/no-unnecessary-type-parameters -- as for `connect` */
   /** Like the overload below, but the client returns every key as a string. */
   client<Form extends string = string>(
     options: TextKeysOptions & { readonly keysAs: Form },

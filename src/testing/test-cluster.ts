@@ -145,7 +145,7 @@ export class TestCluster implements AsyncDisposable {
     return `redis://127.0.0.1:${this.#getNode(node).address.port}`;
   }
 
-  /* oxlint-disable typescript/no-unnecessary-type-parameters -- compat(0.11.0): as for `connect` */
+  /* oxlint-disable typescript/no-unnecessary-type-parameters -- as for `connect` */
   /** Like the overload below, but the client returns every key as a string. */
   client<Form extends string = string>(
     node: string | undefined,

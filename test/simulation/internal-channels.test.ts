@@ -1,4 +1,4 @@
-/** The names and the bytes of the internal channels, as release 0.6.0 sends and reads them. */
+/** The names and the bytes of the internal channels, as the last release reads them. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -15,7 +15,7 @@ const samples = {
     '"reportsTo":"n1","totals":{"usedBytes":[#],"halfAgeMs":[null],"goneKeys":#,"goneBytes":#}}',
   'channel-filter': `${'00'.repeat(64)}40${'00'.repeat(63)}`,
   clients: '{"from":"n1","number":#,"words":["CLIENT","KILL","ID","1234"]}',
-  'cluster-clients': '{"client":"","isDeclared":true,"up":["n1","n2","n3"]}',
+  'cluster-clients': '{"up":["n1","n2","n3"]}',
   'expired-keys': '["é",#]',
   'key-news': '{"node":"n1","incarnation":#,"number":#,"wants":true,"changed":[["é",#]]}',
   'redirected-keys': '{"to":#,"names":["é"]}',

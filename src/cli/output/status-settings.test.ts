@@ -108,21 +108,24 @@ test('quorums with which atomic updates need every replica get one warning, and 
   assert.match(adviseOn(defaultQuorum), /its 3 copies.*: plan$/);
 });
 
-test('identical files need no edit while some nodes have the defaults of 0.11.0, but an edited file is named', () => {
+test('the defaults that a node of 0.12.0 reports apart are compared like its other settings', () => {
   const nodes = [1, 2, 3, 4, 5].map((number) => ({ id: `n${number}`, addr: `127.0.0.1:${number}` }));
-  const report = (id: string, settings: { readonly values: Record<string, string> }): MemberReport =>
+  const report = (
+    id: string,
+    settings: { readonly values: Record<string, string>; readonly defaults?: Record<string, string> },
+  ): MemberReport =>
     member(id, { peers: { id, tls: null, peers: [], settings: { path: '/etc/nodes.json', ...settings } } });
   const upgraded = (id: string, fields: object = {}): MemberReport =>
     report(
       id,
       listComparableSettings(parseNodesFile(JSON.stringify({ nodes, n: 5, ...fields }), 'nodes.json')),
     );
-  const former = report('n3', { values: { n: '5', r: '2', w: '2', quorumMode: '"sloppy"' } });
+  const former = report('n3', { values: { n: '5' }, defaults: { r: '3', w: '3', quorumMode: '"strict"' } });
   assert.deepEqual(warn(upgraded('n1'), upgraded('n2'), former), []);
   assert.deepEqual(warn(upgraded('n1'), upgraded('n2', { w: 3, quorumMode: 'strict' })), []);
   assert.equal(
     warn(upgraded('n1'), upgraded('n2', { quorumMode: 'sloppy' }), former)[0],
-    'the settings differ: quorumMode is "strict" on n1; "sloppy" on n2',
+    'the settings differ: quorumMode is "strict" on n1, n3; "sloppy" on n2',
   );
-  assert.equal(warn(upgraded('n1', { w: 4 }), former)[0], 'the settings differ: w is 4 on n1; 2 on n3');
+  assert.equal(warn(upgraded('n1', { w: 4 }), former)[0], 'the settings differ: w is 4 on n1; 3 on n3');
 });

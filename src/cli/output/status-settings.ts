@@ -19,13 +19,7 @@ interface SettingsReport {
 export function describeDifferentSettings(members: readonly SettingsReport[]): readonly string[] {
   const names = new Set(members.flatMap((member) => Object.keys(readValues(member))));
   const differences = [...names].flatMap((name) => {
-    const written = listSides(members, (member) => readValues(member)[name]);
-    // compat(0.11.0): its nodes report their defaults as values, so only the other nodes are compared with the defaults of this release.
-    const effective = listSides(members, ({ peers }) => {
-      const { values, defaults } = peers?.settings ?? {};
-      return defaults && (values?.[name] ?? defaults[name]);
-    });
-    const sides = written.length > 1 && written.length >= effective.length ? written : effective;
+    const sides = listSides(members, (member) => readValues(member)[name]);
     return sides.length > 1 ? `the settings differ: ${name} is ${sides.join('; ')}` : [];
   });
   if (differences.length === 0) return [];
@@ -99,10 +93,8 @@ function findRejectedSetting(left: SettingsReport, right: SettingsReport): strin
 
 /** If the page with the settings did not arrive, only the quorums are known. */
 function readValues({ peers, ring }: SettingsReport): Readonly<Record<string, string>> {
-  return (
-    peers?.settings?.values ??
-    Object.fromEntries(Object.entries(ring?.quorum ?? {}).map(([name, value]) => [name, String(value)]))
-  );
+  if (peers?.settings) return { ...peers.settings.defaults, ...peers.settings.values };
+  return Object.fromEntries(Object.entries(ring?.quorum ?? {}).map(([name, value]) => [name, String(value)]));
 }
 
 /** Groups the nodes by a value, as in `2 on n1, n2`. */

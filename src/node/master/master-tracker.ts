@@ -419,9 +419,7 @@ export class MasterTracker implements MasterApi {
   #isPeerHealthy(id: NodeId): boolean {
     if (!this.#liveViews.has(id)) return false;
     const masterView = this.#liveViews.get(id);
-    // compat(0.11.0): a peer with an empty disk is at level 1, and reports no view. It stays there if its disk hangs while the others move on.
-    if (masterView === undefined)
-      return this.#dependencies().services.health.statusOf(id)?.hasSlowDisk !== true;
+    if (masterView === undefined) return true;
     return masterView.isHealthy || (masterView.master === undefined && masterView.disk !== 'hung');
   }
 

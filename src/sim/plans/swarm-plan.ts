@@ -116,11 +116,8 @@ export function isSloppy({ quorumMode, nodes, workers, quorum }: SwarmPlan): boo
 }
 
 /** Whether every key must be a linearizable register: the quorums are strict, and any two of them intersect. */
-export function hasLinearizableKeys({ quorumMode, quorum, upgradedAtMicros }: SwarmPlan): boolean {
-  // compat(0.11.0): its nodes give a write a timestamp without a query.
-  return (
-    quorumMode === 'strict' && 2 * Math.min(quorum.r, quorum.w) > quorum.n && upgradedAtMicros === undefined
-  );
+export function hasLinearizableKeys({ quorumMode, quorum }: SwarmPlan): boolean {
+  return quorumMode === 'strict' && 2 * Math.min(quorum.r, quorum.w) > quorum.n;
 }
 
 /** The members of a list, in node order, whose disks may lose durable data. */

@@ -71,14 +71,12 @@ export class FaultCluster extends TemporaryCluster {
   #wasFarAhead = false;
   /** The entry point of each node that still runs an earlier release. */
   readonly #formerMains = new Map<string, string>();
-  readonly #hasMixedReleases: boolean;
   #isUpgraded = false;
 
   private constructor(network: FaultNetwork, local: LocalCluster, { formerMain }: FaultClusterOptions) {
     super(local, folder);
     this.network = network;
     if (formerMain !== undefined) for (const id of this.ids) this.#formerMains.set(id, formerMain);
-    this.#hasMixedReleases = formerMain !== undefined;
     const library = fakeClockLibrary();
     if (library === undefined) throw new Error('libfaketime is not installed');
     for (const id of this.ids) {
@@ -113,16 +111,12 @@ export class FaultCluster extends TemporaryCluster {
   /** Whether hints may count towards R and W. */
   get isSloppy(): boolean {
     const { quorumMode, quorum } = this.local.settings.config;
-    // compat(0.11.0): its default is sloppy.
-    const mayBeSloppy =
-      quorumMode === 'sloppy' ||
-      (this.#hasMixedReleases && !('quorumMode' in this.local.settings.sharedFields));
-    return mayBeSloppy && this.ids.length > quorum.n;
+    return quorumMode === 'sloppy' && this.ids.length > quorum.n;
   }
 
-  /** Whether every node has asked for a key's timestamp before each write. Those of 0.11.0 do not. */
+  /** Whether the nodes ask for a key's timestamp before each write. */
   get hasLinearizableKeys(): boolean {
-    return this.local.settings.config.quorumMode === 'strict' && !this.#hasMixedReleases;
+    return this.local.settings.config.quorumMode === 'strict';
   }
 
   /** Whether `checkUpgraded` has returned true. */

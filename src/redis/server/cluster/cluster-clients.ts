@@ -26,13 +26,7 @@ interface Server extends SlotMapSources {
 }
 
 /** Announces the map that a client is about to receive. */
-interface Announcement extends Partial<SlotMapSummary> {
-  /** compat(0.11.0): that release needs these two fields, and also sends messages without a map. */
-  readonly client: string;
-  readonly isDeclared?: boolean;
-}
-
-const channel = new InternalChannel<Announcement>('cluster-clients');
+const channel = new InternalChannel<SlotMapSummary>('cluster-clients');
 
 export class ClusterClients {
   readonly slotMap: SlotMapTracker;
@@ -41,7 +35,7 @@ export class ClusterClients {
   constructor(server: Server) {
     this.#server = server;
     this.slotMap = new SlotMapTracker(server);
-    channel.subscribe(server.node.messages, ({ up = [], primaries }) => {
+    channel.subscribe(server.node.messages, ({ up, primaries }) => {
       if (up.length > 0) this.slotMap.onFetched({ up, primaries });
       return false;
     });
@@ -56,7 +50,7 @@ export class ClusterClients {
   /** Resolves to the map for a client, once all nodes know that the client is about to receive it. */
   async fetchMap(): Promise<SlotMap> {
     const map = this.slotMap.current;
-    await channel.publish(this.#server.node.messages, { client: '', isDeclared: true, ...map.summary });
+    await channel.publish(this.#server.node.messages, map.summary);
     return map;
   }
 
