@@ -79,6 +79,8 @@ export const limits = {
   merkleVersionsPerReply: 4_096,
   /** Maximum tokens in one anti-entropy request for records: 8 KiB in total. */
   merkleTokensPerRequest: 1_024,
+  /** Maximum tokens that a key count lists for one range, because its index cannot decide them: 64 KiB in a full reply. */
+  undecidedTokensPerRange: 32,
   /**
    * The maximum number and length of the top-level key prefixes (key-branch.ts) that an index stores as text. For other prefixes it stores
    * only a hash. The web console shows up to 1,000 prefixes per database, so `branchesMax` is enough for several databases.

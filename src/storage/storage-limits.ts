@@ -115,6 +115,8 @@ export const storageLimits = {
    */
   filteredSlotsPerTick: 262_144,
   filteredSlotsMax: 8_388_608,
+  /** The maximum number of index slots in a range whose keys are counted. A request for the most ranges then takes about 64 time slices. */
+  countedSlotsMax: 4_096,
   /** The maximum number of log segments in one store. An index slot has 16 bits for the segment. */
   segmentsMax: 0xffff,
   /**

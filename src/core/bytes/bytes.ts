@@ -119,3 +119,10 @@ export function countFitting<Item>(
   const overflowIndex = items.findIndex((item) => (bytes += bytesOf(item)) > bytesMax);
   return overflowIndex < 0 ? items.length : Math.max(1, overflowIndex);
 }
+
+/** The least key that is greater than all keys with this prefix; undefined if there is none. */
+export function prefixEnd(prefix: Uint8Array): Uint8Array | undefined {
+  const last = prefix.findLastIndex((byte) => byte !== 0xff);
+  if (last < 0) return undefined;
+  return prefix.subarray(0, last + 1).map((byte, index) => (index === last ? byte + 1 : byte));
+}

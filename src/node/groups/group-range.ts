@@ -5,13 +5,13 @@
 
 import { type KeyRange } from '../../core/btree/btree.ts';
 import { MissingPagesError } from '../../core/btree/missing-pages.ts';
-import { compareBytes } from '../../core/bytes/bytes.ts';
+import { compareBytes, prefixEnd } from '../../core/bytes/bytes.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { pagesUnavailableRefusal, withPages } from '../pages/tree-pages.ts';
 import type { RangePage, RangeRequest, ReadOutcome } from '../requests/api/request-outcomes.ts';
-import { prefixEnd, type GroupRead, type GroupScanOptions } from './group-scan.ts';
+import type { GroupRead, GroupScanOptions } from './group-scan.ts';
 import type { RangeEntry } from './group-tree.ts';
 import { toFoundOutcome } from './grouped-requests.ts';
 import { refuseDisabledGroups } from './key-mapping.ts';

@@ -15,7 +15,7 @@
 
 import { appendAll } from '../../core/append.ts';
 import { pageLimits } from '../../core/btree/btree.ts';
-import { compareBytes, equalBytes } from '../../core/bytes/bytes.ts';
+import { compareBytes, equalBytes, prefixEnd } from '../../core/bytes/bytes.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import { isHashTag, type KeyFilter } from '../../core/keys/key-branch.ts';
 import { limits } from '../../core/limits.ts';
@@ -268,13 +268,6 @@ function countKeys(
 function countWithPrefix(tree: GroupTree, prefix: Uint8Array): number {
   const end = prefixEnd(prefix);
   return (end === undefined ? tree.length : tree.rankOf(end)) - tree.rankOf(prefix);
-}
-
-/** The least key that is greater than all keys with this prefix; undefined if there is none. */
-export function prefixEnd(prefix: Uint8Array): Uint8Array | undefined {
-  const last = prefix.findLastIndex((byte) => byte !== 0xff);
-  if (last < 0) return undefined;
-  return prefix.subarray(0, last + 1).map((byte, index) => (index === last ? byte + 1 : byte));
 }
 
 /** Whether two filters cover the same groups. Groups are never removed, so it is enough to compare the counts. */

@@ -25,6 +25,7 @@ import {
   type BranchList,
   type KeyFilter,
 } from '../../core/keys/key-branch.ts';
+import { classifyBranch, type KeyScope, type Overlap } from '../../core/keys/key-scope.ts';
 import { startsWith, copyKey, keyBytes, keyView, type KeyBytes } from '../../core/record/key-bytes.ts';
 import { limits } from '../../core/limits.ts';
 import { readBranch, readExpiry, isTombstoneSlot, type SlotListener } from './index-slot.ts';
@@ -146,6 +147,16 @@ export class BranchTable implements SlotListener {
     if (hasTags) selection[tagBranch] = 1;
     for (const prefix of prefixes) this.#selectPrefix(prefix, selection);
     return selection;
+  }
+
+  /** Returns a function that tells how many keys with an ordinal are in the scope (`classifyBranch`). It is valid until the next write. */
+  createClassifier(scope: KeyScope): (ordinal: number) => Overlap {
+    const overlaps = new Array<Overlap | undefined>(this.#byOrdinal.length);
+    return (ordinal) => {
+      // The record of a bare hash tag may hold keys with any prefix.
+      if (ordinal === unknownBranch || ordinal === tagBranch || ordinal >= firstHashedOrdinal) return 'some';
+      return (overlaps[ordinal] ??= classifyBranch(scope, this.#getOrCreate(ordinal).name));
+    };
   }
 
   #selectPrefix(prefix: Uint8Array, selection: Uint8Array): void {

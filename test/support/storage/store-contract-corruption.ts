@@ -55,6 +55,13 @@ export function testCorruptionContract(withStore: WithStore): void {
     assert.deepEqual(await opened.listCorrupt(wholeRing, 10), []);
   });
 
+  withStore('a count leaves a corrupt version to a scan', async (store, harness) => {
+    const { store: opened, version } = await setUpCorruption(store, harness);
+    const query = { scope: { prefixes: [new Uint8Array()], excludedPrefixes: [] }, groupTokens: [], atMs: 0 };
+    const [count] = await opened.countRanges([{ first: version.token, last: version.token }], query);
+    assert.deepEqual([count?.live.count, count?.undecidedTokens], [0, [version.token]]);
+  });
+
   withStore(
     'an older record loses against a corrupt version, and the answer says so',
     async (store, harness) => {
