@@ -39,6 +39,8 @@ import type {
 import type { ClientRequests, KeyRequest } from './requests/api/client-request.ts';
 import type {
   BranchOptions,
+  CountOutcome,
+  CountRequest,
   KeyEntry,
   ClientWrite,
   DeleteRequest,
@@ -327,6 +329,8 @@ export interface KeyValueApi {
    * keys, and may be empty even though another page follows.
    */
   scan(request: ScanRequest): Promise<ScanOutcome>;
+  /** Counts the live keys that a scan to the end would list. It needs the same replicas, but mostly reads only their indexes. */
+  countKeys(request: CountRequest): Promise<CountOutcome>;
   /** Reads a range of one key group in key order, as one snapshot. Rejects with a `StoreError` (groups/group-range.ts). */
   readRange(request: RangeRequest): Promise<RangePage>;
   /**

@@ -331,6 +331,7 @@ export class DynamoNode implements NodeApi {
   }
 
   readonly scan: NodeApi['scan'] = (request) => this.#pipeline.groups.scan(request);
+  readonly countKeys: NodeApi['countKeys'] = (request) => this.#pipeline.countKeys(request);
   readonly branches: NodeApi['branches'] = (options) =>
     this.#pipeline.groups.branches(this.#epochState.nodeContext, options);
 

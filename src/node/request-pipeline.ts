@@ -8,10 +8,13 @@
  */
 
 import { keyBytes } from '../core/record/key-bytes.ts';
+import { yieldToEventLoop } from '../ports/clock.ts';
 import { AtomicUpdates } from './consensus/atomic-updates.ts';
+import { countKeys, type KeyCountOptions } from './counts/key-count.ts';
 import type { KeyIsolation, LocalWriters } from './groups/atomic-collect.ts';
 import type { RecordRequests } from './groups/key-migration.ts';
 import { NodeGroups, type NodeGroupsOptions } from './groups/node-groups.ts';
+import type { NodeApi } from './node-api.ts';
 import type { NodeContext } from './node-context.ts';
 import type { NodeOptions } from './node-options.ts';
 import { NotifyingRequests } from './pubsub/key-notifications.ts';
@@ -32,6 +35,7 @@ export class RequestPipeline {
   readonly requests: ClientRequests;
   readonly groups: NodeGroups;
   readonly coordinator: Coordinator;
+  readonly countKeys: NodeApi['countKeys'];
   readonly #atomicUpdates: AtomicUpdates;
 
   constructor(
@@ -84,6 +88,16 @@ export class RequestPipeline {
       clock: services.clock,
       observer: services.observer,
     });
+    const countOptions: KeyCountOptions = {
+      groupKeys,
+      partitioner: store.partitioner,
+      placement: () => epochState().nodeContext.placement,
+      countRanges: (request) => coordinator.countRanges(request, () => epochState().merkle),
+      scan: (request) => this.groups.scan(request),
+      wallNow: records.wallNow,
+      yieldToEventLoop: () => yieldToEventLoop(services.clock),
+    };
+    this.countKeys = (request) => countKeys(countOptions, request);
     this.requests = new ConfirmingRequests({
       nextLayer: new NotifyingRequests(services.messages.keyNotifications, this.groups.requests),
       records: coordinator,

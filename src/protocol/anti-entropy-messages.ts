@@ -8,8 +8,10 @@
 
 import { wallMsMax, type HlcTime } from '../core/clock/hybrid-logical-clock.ts';
 import type { BranchCount, BranchList, KeyFilter } from '../core/keys/key-branch.ts';
+import type { KeyScope } from '../core/keys/key-scope.ts';
 import { limits } from '../core/limits.ts';
 import { compareTokens, type Token, type TokenRange } from '../core/ring/token.ts';
+import type { CountQuery, RangeCount } from '../core/merkle/range-count.ts';
 import type { HashedVersion, RangeHash } from '../core/merkle/range-hash.ts';
 import type { Dot } from '../core/record/dot.ts';
 import type { StoredRecord, VersionFingerprint } from '../core/record/record.ts';
@@ -85,6 +87,14 @@ export type AntiEntropyRequest =
     }
   /** Lists the top-level key prefixes (branches), such as `cart/`, that have unexpired keys at wall-clock time `atMs`. */
   | { readonly kind: 'list-branches'; readonly timeoutMs: number; readonly atMs: number }
+  /** Counts the live keys of each range in the receiver's index. */
+  | {
+      readonly kind: 'count-keys';
+      readonly timeoutMs: number;
+      readonly query: CountQuery;
+      /** The ranges must be disjoint and ascending. */
+      readonly ranges: readonly TokenRange[];
+    }
   | { readonly kind: 'fetch-range'; readonly timeoutMs: number; readonly range: TokenRange }
   | {
       /** `fetch-keys` leaves out the values, except those that a scan needs: of write intents and key groups. */
@@ -153,6 +163,11 @@ export interface KeysReply extends Omit<RecordsReply, 'kind'> {
   readonly keys: readonly KeyVersion[];
 }
 
+export interface ReportedCount extends RangeCount {
+  /** Whether the replica had lost no acknowledged write in the range's partition when it began to count. */
+  readonly isAuthoritative: boolean;
+}
+
 export interface CompareProgress {
   readonly kind: 'compare-progress';
   readonly state: 'running' | 'done' | 'failed';
@@ -180,6 +195,8 @@ type PlainReply =
   | ListingReply
   | KeysReply
   | ({ readonly kind: 'branches' } & BranchList)
+  /** One count per requested range, in request order. */
+  | { readonly kind: 'key-counts'; readonly counts: readonly ReportedCount[] }
   /** One report per requested token, in request order. */
   | { readonly kind: 'testimonies'; readonly testimonies: readonly TokenSummary[] }
   | CompareProgress
@@ -240,6 +257,21 @@ const filter = struct<KeyFilter>({
   tokens: countedList(uint8, token),
   expiringFromMs: upToMs,
 });
+const countQueryField = struct<CountQuery>({
+  scope: struct<KeyScope>({
+    prefixes: countedList(uint16, keyBytesField),
+    excludedPrefixes: countedList(uint16, keyBytesField),
+  }),
+  groupTokens: countedList(uint8, token),
+  atMs: uint48,
+});
+const reportedCountField = struct<ReportedCount>({
+  isAuthoritative: flag,
+  isComplete: flag,
+  live: rangeHashField,
+  decidedCount: uint32,
+  undecidedTokens: countedList(uint8, token),
+});
 const keyVersionField = struct<KeyVersion>({
   key: keyBytesField,
   token,
@@ -257,6 +289,7 @@ const tokens = listOf(token, limits.merkleTokensPerRequest, (list) =>
 );
 
 export const antiEntropyRequestCodecs = defineCodecs<Exclude<AntiEntropyRequest, TraceKeyRequest>>({
+  'count-keys': [9, { timeoutMs, query: countQueryField, ranges }],
   'partition-sums': [
     16,
     { timeoutMs, upToMs, partitions: listOf(partitionFloorField, limits.partitionsMax) },
@@ -280,6 +313,7 @@ const listingFields = {
 };
 
 const plainReplyCodecs = defineCodecs<Exclude<PlainReply, KeyTraceReply>>({
+  'key-counts': [137, { counts: listOf(reportedCountField, limits.merkleRangesPerRequest) }],
   'partition-sums': [144, listingFields.partitionSums],
   'range-sums': [145, listingFields.rangeSums],
   versions: [146, listingFields.versions],

@@ -90,6 +90,16 @@ const antiEntropyRequests: fc.Arbitrary<Request> = fc.oneof(
     ranges,
   }),
   fc.record({ kind: fc.constant('list-branches' as const), timeoutMs: timeouts, atMs: wallTimes }),
+  fc.record({
+    kind: fc.constant('count-keys' as const),
+    timeoutMs: timeouts,
+    query: fc.record({
+      scope: fc.record({ prefixes: fc.array(fc.uint8Array()), excludedPrefixes: fc.array(fc.uint8Array()) }),
+      groupTokens: ascendingTokens,
+      atMs: wallTimes,
+    }),
+    ranges,
+  }),
   fc.record({ kind: fc.constant('testify' as const), timeoutMs: timeouts, tokens: ascendingTokens }),
   fc.record({
     kind: fc.constant('compare-now' as const),
@@ -165,6 +175,18 @@ const antiEntropyReplies: fc.Arbitrary<Reply> = fc.oneof(
     kind: fc.constant('branches' as const),
     isComplete: fc.boolean(),
     branches: fc.array(fc.record({ name: fc.uint8Array({ maxLength: 255 }), keys: uint32 })),
+  }),
+  fc.record({
+    kind: fc.constant('key-counts' as const),
+    counts: fc.array(
+      fc.record({
+        isAuthoritative: fc.boolean(),
+        isComplete: fc.boolean(),
+        live: sums,
+        decidedCount: uint32,
+        undecidedTokens: fc.array(tokens),
+      }),
+    ),
   }),
   fc.record({
     kind: fc.constant('testimonies' as const),

@@ -32,6 +32,7 @@ const requestTraits = {
   'list-versions':    ['same-epoch', 'expires', 'background', 'any-region', 'single',   'inline'],
   'list-filtered':    ['same-epoch', 'expires', 'background', 'own-region', 'single',   'inline'],
   'list-branches':    ['same-epoch', 'expires', 'background', 'own-region', 'single',   'inline'],
+  'count-keys':       ['same-epoch', 'expires', 'background', 'own-region', 'single',   'inline'],
   'fetch-range':      ['same-epoch', 'expires', 'background', 'any-region', 'single',   'inline'],
   'fetch-tokens':     ['same-epoch', 'expires', 'background', 'any-region', 'single',   'inline'],
   'fetch-keys':       ['same-epoch', 'expires', 'background', 'own-region', 'single',   'inline'],

@@ -100,6 +100,8 @@ test('a tree ordered by key finds, ranks and lists like a sorted map', async () 
         return expires > 0 && expires <= 5;
       };
       assert.deepEqual(expired, keys.filter(isExpired));
+      const [start, end] = [keys.length >>> 2, keys.length - 1];
+      assert.equal(tree.countExpired({ start, end }, 5), keys.slice(start, end).filter(isExpired).length);
       const committed = stored.commit(tree).tree;
       assert.equal(committed.pages, stored.descendants(committed.root).length);
     }),

@@ -297,6 +297,27 @@ export class BTree {
     return found;
   }
 
+  /** Number of entries in a range that have expired by `nowMs`. Subtrees in which all or no entries have expired are not read. */
+  countExpired({ start, end }: PositionRange, nowMs: number): number {
+    const missing = new MissingPageIds();
+    const hasPassed = (expiresAtMs: number): boolean => expiresAtMs !== 0 && expiresAtMs <= nowMs;
+    const countIn = (page: TreePage, position: number): number => {
+      let count = 0;
+      for (const item of page.kind === 'leaf' ? page.entries : page.branches) {
+        const first = position;
+        position += 'below' in item ? item.entries : 1;
+        const countInRange = Math.min(end, position) - Math.max(start, first);
+        if (countInRange <= 0 || !hasPassed(item.expiresAtMs)) continue;
+        if (!('below' in item) || hasPassed(item.lastExpiresAtMs)) count += countInRange;
+        else count += countIn(missing.try(() => this.#loadChild(item)) ?? emptyLeaf, first);
+      }
+      return count;
+    };
+    const count = countIn(this.root, 0);
+    missing.throwIfAny();
+    return count;
+  }
+
   /** Inserts an entry, or replaces the entry with the same key. */
   put(entry: Entry): BTree {
     return this.edit([{ key: entry.key, entry }]);
@@ -548,7 +569,8 @@ export class BTree {
 }
 
 /** A range of positions from `start` to `end` (exclusive), relative to the first entry in a page's subtree. */
-interface PositionRange {
+/** The entries from position `start` to `end` (exclusive). */
+export interface PositionRange {
   readonly start: number;
   readonly end: number;
 }

@@ -114,7 +114,7 @@ export class NamedGroups {
 }
 
 /** The key's hash tag: the bytes from the first `{` to the next `}`, including the braces. Undefined if the tag is missing or empty. */
-function findHashTag({ source, keyStart, keyLength }: KeyBytes): Uint8Array | undefined {
+export function findHashTag({ source, keyStart, keyLength }: KeyBytes): Uint8Array | undefined {
   const end = keyStart + keyLength;
   let start = keyStart;
   while (start < end && source[start] !== openBrace) start++;

@@ -158,7 +158,7 @@ export class GroupScan {
   /** Opens each entry that is a key group, and drops the groups in which no key matches, except for `tagGroups: 'only'`. */
   async #readGroups(entries: readonly KeyEntry[], request: ScanRequest): Promise<readonly EntryWithGroup[]> {
     const { keys, readGroup } = this.#options;
-    const { client, timeline, timeoutMs } = request;
+    const { client, timeline, timeoutMs, countGroup } = request;
     if (entries.every(({ key }) => keys.groupOf(keyBytes(key)) === undefined))
       return entries.map((entry) => ({ entry, group: undefined }));
     const reads = entries.map(async (entry): Promise<EntryWithGroup[]> => {
@@ -172,7 +172,10 @@ export class GroupScan {
           ? await readGroup(groupKey, { client, timeline, timeoutMs })
           : this.#open(confirmedGroup);
       if (group.kind !== 'read') return [{ entry, group }];
-      const counts = (await withPages(group.pages, () => countKeys(group.tree, request)))?.result;
+      const counts =
+        countGroup === undefined
+          ? (await withPages(group.pages, () => countKeys(group.tree, request)))?.result
+          : { keyCount: await countGroup({ key, tree: group.tree.entries, pages: group.pages }) };
       return counts?.keyCount === 0 && request.tagGroups !== 'only' ? [] : [{ entry, group, ...counts }];
     });
     return (await Promise.all(reads)).flat();

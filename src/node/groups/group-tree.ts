@@ -139,6 +139,11 @@ export class GroupTree {
     return new GroupTree(firstEntry === undefined ? emptyTree : emptyTree.put(firstEntry), recordTimes);
   }
 
+  /** The keys with their expiry times, for counting. The reserved expiry times of hidden entries have always passed. */
+  get entries(): BTree {
+    return this.#tree;
+  }
+
   /** Number of keys, including expired keys. */
   get length(): number {
     return this.#tree.length;

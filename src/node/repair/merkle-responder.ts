@@ -94,6 +94,8 @@ export class MerkleResponder {
       }
       case 'list-branches':
         return { kind: 'branches', ...this.#store.branches(request.atMs) };
+      case 'count-keys':
+        return await this.#countKeys(request);
       case 'fetch-range':
         this.#checkRanges([request.range]);
         return this.#toRecordsReply(
@@ -185,6 +187,22 @@ export class MerkleResponder {
       isAuthoritative: authorityState === 'yes' && corruptVersions.length === 0,
       newest,
       hash: hash.snapshot(),
+    };
+  }
+
+  async #countKeys({
+    ranges,
+    query,
+  }: MerkleRequest & { readonly kind: 'count-keys' }): Promise<AntiEntropyReply> {
+    this.#checkRanges(ranges);
+    // The states come first: a replica whose rebuild ends during the count may have counted too few keys.
+    const states = ranges.map(({ first }) =>
+      this.#authority.stateOf(partitionOf(first, this.#placement.partitions)),
+    );
+    const counts = await this.#store.countRanges(ranges, query);
+    return {
+      kind: 'key-counts',
+      counts: counts.map((count, index) => ({ ...count, isAuthoritative: states[index] === 'yes' })),
     };
   }
 

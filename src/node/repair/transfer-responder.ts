@@ -61,12 +61,13 @@ function listedPartitions(request: MerkleRequest, partitionCount: number): reado
       return request.ranges.map(({ first }) => partitionOf(first, partitionCount));
     case 'fetch-range':
       return [partitionOf(request.range.first, partitionCount)];
-    // The first two requests name their tokens, and only scans send the others.
+    // The first two requests name their tokens, and only scans and counts send the others.
     case 'fetch-tokens':
     case 'testify':
     case 'fetch-keys':
     case 'list-filtered':
     case 'list-branches':
+    case 'count-keys':
       return [];
   }
 }

@@ -35,6 +35,7 @@ export function withGroups(node: MemoryNode, names: readonly string[]): NodeApi 
     readRange: (request) => grouped.readRange(request),
     groupOf: (key) => grouped.groupOf(keyBytes(key)),
     scan: (request) => grouped.scan(request),
+    countKeys: (request) => node.countListedKeys(grouped, request),
     watch: (...watch) => grouped.watch(...watch),
   };
   const proxy = new Proxy<FrontendNodeApi>(node, {

@@ -43,6 +43,8 @@ import type {
   PutRequest,
   ReadOutcome,
   RequestOptions,
+  CountOutcome,
+  CountRequest,
   ScanOutcome,
   WriteOutcome,
 } from '../../../src/node/requests/api/request-outcomes.ts';
@@ -68,6 +70,7 @@ import { GroupKeys } from '../../../src/core/groups/group-keys.ts';
 import { exactTime, type TimeBounds } from '../../../src/core/clock/time-bounds.ts';
 import { branchLength } from '../../../src/core/keys/key-branch.ts';
 import { mergeBranches } from '../../../src/node/requests/coordinator/coordinate-branches.ts';
+import { countByScan } from '../../../src/node/counts/key-count.ts';
 import { GroupedKeys } from '../../../src/node/groups/grouped-keys.ts';
 import { RequestDurations } from '../../../src/node/requests/coordinator/request-durations.ts';
 import { toRefusal } from '../../../src/node/requests/api/write-validation.ts';
@@ -406,6 +409,14 @@ export class MemoryNode implements NodeApi {
       .sort((left, right) => compareTokens(left.token, right.token));
     const page = entries.slice(0, limit).map(({ key, version }) => ({ key, fingerprint: version }));
     return { kind: 'page', entries: page, next: entries[limit]?.token };
+  }
+
+  readonly countKeys: NodeApi['countKeys'] = (request) => this.countListedKeys(this, request);
+
+  /** Counts the keys that `layer` lists, since this node has no index. */
+  countListedKeys(layer: Pick<NodeApi, 'scan'>, request: CountRequest): Promise<CountOutcome> {
+    const options = { wallNow: () => this.wallNow(), yieldToEventLoop: () => Promise.resolve() };
+    return countByScan({ ...options, scan: (page) => layer.scan(page) }, request);
   }
 
   readonly branches: NodeApi['branches'] = () => {

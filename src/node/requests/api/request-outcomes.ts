@@ -6,14 +6,15 @@
  */
 
 import type { RequestTimeline } from '../../../core/latency/request-timeline.ts';
-import type { KeyRange } from '../../../core/btree/btree.ts';
+import type { BTree, KeyRange } from '../../../core/btree/btree.ts';
 import type { NodeConfig, NodeId } from '../../../core/config.ts';
 import type { ErrorCode } from '../../../core/errors.ts';
 import type { KeyFilter } from '../../../core/keys/key-branch.ts';
+import type { KeyScope } from '../../../core/keys/key-scope.ts';
 import type { Dot } from '../../../core/record/dot.ts';
 import type { StoredRecord, Version, VersionFingerprint } from '../../../core/record/record.ts';
 import type { PlainWriteTimes } from '../../../core/record/tagged-fields.ts';
-import type { Token } from '../../../core/ring/token.ts';
+import type { Token, TokenRange } from '../../../core/ring/token.ts';
 import type { TreePages } from '../../pages/tree-pages.ts';
 import type { WaitingClient } from '../admission/departed-clients.ts';
 
@@ -161,7 +162,7 @@ export interface KeyEntry {
    * ordered by their own tokens.
    */
   readonly groupToken?: Token;
-  /** The number of keys in the key group, including expired keys. Present only if the entry stands for a whole group. */
+  /** The number of keys in the key group; without `countGroup`, expired keys too. Present only if the entry stands for a whole group. */
   readonly groupKeyCount?: number;
   /** For such an entry, the number of keys with each of the scan's `countedPrefixes`. */
   readonly prefixKeyCounts?: readonly number[];
@@ -190,6 +191,8 @@ export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'c
   readonly expiringFromMs?: number | undefined;
   /** Restricts the scan to matching stored records, as `prefix` does for keys. The key group layer derives this filter from `prefix`. */
   readonly filter?: KeyFilter | undefined;
+  /** Restricts the scan to these ascending token ranges, each of which lies within one partition. */
+  readonly ranges?: readonly TokenRange[] | undefined;
   /** If set, the records outside key groups are selected by these prefixes instead of `prefix`. An empty list selects only key groups. */
   readonly recordPrefixes?: readonly Uint8Array[] | undefined;
   /** True if a page may end inside a key group; `next.afterKey` then says where to resume. Otherwise each group is listed in full. */
@@ -198,6 +201,8 @@ export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'c
   readonly summarizesGroupsAbove?: number;
   /** Keys with these prefixes do not count either. The prefixes must extend `prefix`, and not each other. */
   readonly uncountedPrefixes?: readonly Uint8Array[];
+  /** Counts a group's keys, in place of the count by `prefix` and `uncountedPrefixes`. If it resolves to undefined, the keys are listed. */
+  readonly countGroup?: (group: OpenGroup) => Promise<number | undefined>;
   /** See `KeyEntry.prefixKeyCounts`. */
   readonly countedPrefixes?: readonly Uint8Array[];
   /**
@@ -208,6 +213,27 @@ export interface ScanRequest extends Pick<RequestOptions, 'r' | 'timeoutMs' | 'c
   /** Given the number of keys in a key group, returns the index of the key at which to start listing. The default is the first key. */
   readonly startInGroup?: (keyCount: number) => number;
 }
+
+/** A key group that a scan has read. `key` is the key of its record. */
+export interface OpenGroup {
+  readonly key: Uint8Array;
+  readonly tree: BTree;
+  readonly pages: TreePages | undefined;
+}
+
+/** See `NodeApi.countKeys`. */
+export interface CountRequest extends Pick<RequestOptions, 'client' | 'timeline'> {
+  readonly scope: KeyScope;
+  /**
+   * Restricts the count to the keys in these Redis Cluster hash slots. The scope must then lie within one Redis database. With the
+   * partitioner `redis-slots`, the slots must make up whole partitions.
+   */
+  readonly slots?: { has(slot: number): boolean } | undefined;
+}
+
+export type CountOutcome = { readonly kind: 'counted'; readonly count: number } | ScanFailure;
+
+export type ScanFailure = Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
 
 /** See `NodeApi.branches`. */
 export interface BranchOptions {
@@ -223,7 +249,7 @@ export type ScanOutcome =
       /** The position at which the next page begins; undefined at the end. */
       readonly next: ScanPosition | undefined;
     }
-  | Extract<ReadOutcome, { readonly kind: 'unavailable' }>;
+  | ScanFailure;
 
 /** Selects the keys that have the prefix and are within the range. */
 export interface RangeRequest extends KeyRange, Pick<RequestOptions, 'client' | 'memory'> {

@@ -26,18 +26,12 @@ import { copyKey } from '../../../core/record/key-bytes.ts';
 import { supersedes } from '../../../core/record/merge.ts';
 import { verifyRecord, type StoredRecord } from '../../../core/record/record.ts';
 import { currentReplicas } from '../../../core/ring/placement.ts';
-import {
-  compareTokens,
-  partitionOf,
-  nextToken,
-  type Token,
-  type TokenRange,
-} from '../../../core/ring/token.ts';
+import { compareTokens, partitionOf, type Token, type TokenRange } from '../../../core/ring/token.ts';
 import { emptyRangeHash, equalHashes, type HashedVersion } from '../../../core/merkle/range-hash.ts';
 import type { KeyVersion, PartitionState } from '../../../protocol/anti-entropy-messages.ts';
 import type { NodeContext } from '../../node-context.ts';
 import { readIntent } from '../../transactions/ledger-reads.ts';
-import type { KeyEntry, ScanOutcome } from '../api/request-outcomes.ts';
+import type { KeyEntry, ScanFailure, ScanOutcome } from '../api/request-outcomes.ts';
 import type { CallResult } from '../../peers/rpc/remote-calls.ts';
 import type { MerkleRequest, MerkleResponder } from '../../repair/merkle-responder.ts';
 import { confirmVersions } from './confirm-versions.ts';
@@ -48,6 +42,8 @@ export interface ScanPageRequest {
   /** The maximum number of keys. A page may have fewer even if it is not the last. */
   readonly limit: number;
   readonly filter?: KeyFilter | undefined;
+  /** See `ScanRequest.ranges`. */
+  readonly ranges?: readonly TokenRange[] | undefined;
   readonly r: number;
   readonly timeoutMs: number;
 }
@@ -55,6 +51,8 @@ export interface ScanPageRequest {
 /** A partition for which at least R authoritative replicas have replied. */
 interface QuoratePartition {
   readonly partition: number;
+  /** The parts of the partition that the pass reads. */
+  readonly ranges: readonly TokenRange[];
   /** The authoritative replicas that hold the same versions as this node; undefined if there are fewer than R. */
   readonly inSyncReplicas: readonly NodeId[] | undefined;
 }
@@ -136,10 +134,32 @@ export async function coordinateScan(
   return { kind: 'page', entries, next: from };
 }
 
+/** Sends a request to a replica, which may be this node. A failing store is treated like a replica that does not reply. */
+export function callReplica(
+  { rpc, config }: NodeContext,
+  localResponder: LocalResponder,
+  replicaId: NodeId,
+  request: MerkleRequest,
+): Promise<CallResult> {
+  if (replicaId !== config.id) return rpc.callOne(replicaId, request, request.timeoutMs);
+  return localResponder.handle(request).catch(() => ({ kind: 'unreachable' }) as const);
+}
+
+/** The outcome for a partition of which too few authoritative replicas have replied. */
+export function createScanFailure({
+  partition,
+  answered,
+  required,
+}: Pick<ScanFailure, 'answered' | 'required'> & { readonly partition: number }): ScanFailure {
+  const message = `${answered} of the required ${required} replicas of partition ${partition} answered the scan. Try again when more nodes are up.`;
+  return { kind: 'unavailable', code: 'QUORUM_NOT_MET', answered, required, message };
+}
+
 class PageScan {
   readonly #nodeContext: NodeContext;
   readonly #localResponder: LocalResponder;
   readonly #filter: KeyFilter | undefined;
+  readonly #ranges: readonly TokenRange[] | undefined;
   readonly #r: number;
   readonly #timeoutMs: number;
   /** Replicas that failed while this page was being read. Later passes leave them out. */
@@ -151,22 +171,21 @@ class PageScan {
     this.#nodeContext = nodeContext;
     this.#localResponder = localResponder;
     this.#filter = request.filter;
+    this.#ranges = request.ranges;
     this.#r = request.r;
     this.#timeoutMs = request.timeoutMs;
   }
 
-  /** Reads up to `limit` tokens from at most `partitionCount` partitions, starting at the token `from`. */
+  /** Reads up to `limit` tokens from at most `partitionCount` partitions or ranges, starting at the token `from`. */
   async read(request: {
     readonly from: Token;
     readonly partitionCount: number;
     readonly limit: number;
   }): Promise<ScanOutcome> {
-    const { from } = request;
-    const { placement, groupKeys } = this.#nodeContext;
-    const firstPartition = partitionOf(from, placement.partitions);
-    const endPartition = Math.min(firstPartition + request.partitionCount, placement.partitions);
+    const { groupKeys } = this.#nodeContext;
     const limit = Math.min(request.limit, limits.merkleTokensPerRequest);
-    const partitions = Array.from({ length: endPartition - firstPartition }, (_, at) => firstPartition + at);
+    const { rangesByPartition, end } = this.#planPass(request.from, request.partitionCount);
+    const partitions = [...rangesByPartition.keys()];
     const replicas = this.#beginPass(partitions);
     const states = await gatherReplies(this.#nodeContext, {
       nodeIds: replicas.replicaIds,
@@ -177,22 +196,26 @@ class PageScan {
       lateNodes: this.#lateReplicas,
     });
     const quoratePartitions: QuoratePartition[] = [];
-    let next = nextToken(this.#rangeOf(endPartition - 1).last);
-    for (const partition of partitions) {
+    let next = end;
+    for (const [partition, ranges] of rangesByPartition) {
       const authoritativeReplicas = this.#authoritativeReplicas(partition, states);
       if (authoritativeReplicas.length < this.#r) {
-        if (partition === firstPartition)
-          return this.#unavailableOutcome(partition, authoritativeReplicas.length);
-        next = this.#rangeOf(partition).first;
+        if (quoratePartitions.length === 0)
+          return createScanFailure({ partition, answered: authoritativeReplicas.length, required: this.#r });
+        next = ranges[0]?.first;
         break;
       }
-      quoratePartitions.push({ partition, inSyncReplicas: this.#findInSyncReplicas(partition, states) });
+      quoratePartitions.push({
+        partition,
+        ranges,
+        inSyncReplicas: this.#findInSyncReplicas(partition, states),
+      });
     }
     // A step fails only if a replica has failed, so each retry of the pass has fewer replicas.
-    const local = await this.#listLocal(from, quoratePartitions, limit);
+    const local = await this.#listLocal(quoratePartitions, limit);
     if (local === undefined) return await this.read(request);
     next = minToken(next, local.next);
-    const remote = await this.#listDivergent(replicas, quoratePartitions, { from, endToken: next });
+    const remote = await this.#listDivergent(replicas, quoratePartitions, next);
     if (remote === undefined) return await this.read(request);
     next = minToken(next, remote.next);
     let listedTokens = [...local.tokens, ...remote.tokens]
@@ -246,23 +269,27 @@ class PageScan {
     return resolved.filter((fetched) => fetched !== undefined);
   }
 
-  #rangeOf(partition: number): TokenRange {
-    return merkleRange(merkleRoot(partition), this.#nodeContext.placement.partitions);
-  }
-
-  /** The token range of a partition, excluding the tokens below `from`. */
-  #remainingRange(partition: number, from: Token): TokenRange {
-    const { first, last } = this.#rangeOf(partition);
-    return { first: compareTokens(first, from) < 0 ? from : first, last };
-  }
-
-  #unavailableOutcome(partition: number, answered: number): ScanOutcome {
+  /** The token ranges that one pass reads, and the token at which the next pass starts. */
+  #planPass(
+    from: Token,
+    partitionCount: number,
+  ): {
+    readonly rangesByPartition: ReadonlyMap<number, readonly TokenRange[]>;
+    readonly end: Token | undefined;
+  } {
+    const { partitions } = this.#nodeContext.placement;
+    const firstPartition = partitionOf(from, partitions);
+    const remaining =
+      this.#ranges?.filter(({ last }) => compareTokens(last, from) >= 0) ??
+      Array.from({ length: Math.min(partitionCount + 1, partitions - firstPartition) }, (_, offset) =>
+        merkleRange(merkleRoot(firstPartition + offset), partitions),
+      );
+    const ranges = remaining
+      .slice(0, partitionCount)
+      .map(({ first, last }) => ({ first: compareTokens(first, from) < 0 ? from : first, last }));
     return {
-      kind: 'unavailable',
-      code: 'QUORUM_NOT_MET',
-      answered,
-      required: this.#r,
-      message: `${answered} of the required ${this.#r} replicas of partition ${partition} answered the scan. Try again when more nodes are up.`,
+      rangesByPartition: Map.groupBy(ranges, ({ first }) => partitionOf(first, partitions)),
+      end: remaining[partitionCount]?.first,
     };
   }
 
@@ -361,7 +388,6 @@ class PageScan {
 
   /** Lists this node's tokens in the partitions where R replicas hold the same versions as this node; undefined if its store fails. */
   async #listLocal(
-    from: Token,
     quoratePartitions: readonly QuoratePartition[],
     limit: number,
   ): Promise<TokenPage | undefined> {
@@ -371,7 +397,7 @@ class PageScan {
     );
     const ranges = quoratePartitions
       .filter(({ inSyncReplicas: replicaIds }) => replicaIds !== undefined)
-      .map(({ partition }) => this.#remainingRange(partition, from));
+      .flatMap((quorate) => quorate.ranges);
     // A store that has failed is not asked again, or the pass would be retried for ever.
     if (ranges.length === 0) return { tokens: [], next: undefined };
     const page = await this.#localResponder
@@ -394,15 +420,14 @@ class PageScan {
   async #listDivergent(
     replicas: PassReplicas,
     quoratePartitions: readonly QuoratePartition[],
-    { from, endToken }: { readonly from: Token; readonly endToken: Token | undefined },
+    endToken: Token | undefined,
   ): Promise<TokenPage | undefined> {
-    const partitions = quoratePartitions
-      .filter(({ inSyncReplicas }) => inSyncReplicas === undefined)
-      .map(({ partition }) => partition)
-      .filter(
-        (partition) =>
-          endToken === undefined || compareTokens(this.#remainingRange(partition, from).first, endToken) < 0,
-      );
+    const divergent = quoratePartitions.filter(
+      ({ inSyncReplicas, ranges }) =>
+        inSyncReplicas === undefined &&
+        ranges.some(({ first }) => endToken === undefined || compareTokens(first, endToken) < 0),
+    );
+    const partitions = divergent.map(({ partition }) => partition);
     if (partitions.length === 0) return { tokens: [], next: undefined };
     const timeoutMs = this.#timeoutMs;
     const filter = this.#filter;
@@ -410,7 +435,9 @@ class PageScan {
       replicaId: NodeId,
       ownedPartitions: readonly number[],
     ): Promise<ReplicaListing | undefined> => {
-      const ranges = ownedPartitions.map((partition) => this.#remainingRange(partition, from));
+      const ranges = divergent.flatMap((each) =>
+        ownedPartitions.includes(each.partition) ? each.ranges : [],
+      );
       const reply = await this.#call(
         replicaId,
         filter === undefined
@@ -513,12 +540,7 @@ class PageScan {
   }
 
   #call(replicaId: NodeId, request: MerkleRequest): Promise<CallResult> {
-    const { rpc, config } = this.#nodeContext;
-    if (replicaId === config.id) {
-      // A scan treats a failing store like a replica that does not reply.
-      return this.#localResponder.handle(request).catch(() => ({ kind: 'unreachable' }) as const);
-    }
-    return rpc.callOne(replicaId, request, request.timeoutMs);
+    return callReplica(this.#nodeContext, this.#localResponder, replicaId, request);
   }
 }
 

@@ -18,12 +18,19 @@ import { replicaLimits } from '../../replica-limits.ts';
 import { valueByteLength } from '../../../core/record/record-value.ts';
 import { AdmissionGate, notSampled, type RefusalReason } from '../admission/admission-gate.ts';
 import type { ClientRequest, ClientRequests, ReadRequest, WriteRequest } from '../api/client-request.ts';
-import type { LocalResponder } from './coordinate-scan.ts';
-import type { NodeContext } from '../../node-context.ts';
+import { coordinateCount, type RangeCountOutcome, type RangeCountRequest } from './coordinate-count.ts';
+import { coordinateScan, type LocalResponder } from './coordinate-scan.ts';
+import { withSpan, type NodeContext } from '../../node-context.ts';
 import type { WriteListener } from '../../pubsub/key-notifications.ts';
 import { LargeWriteLimiter } from '../admission/large-write-limiter.ts';
 import { RequestDurations } from './request-durations.ts';
-import type { ReadOutcome, ScanOutcome, ScanRequest, WriteOutcome } from '../api/request-outcomes.ts';
+import type {
+  ReadOutcome,
+  ScanFailure,
+  ScanOutcome,
+  ScanRequest,
+  WriteOutcome,
+} from '../api/request-outcomes.ts';
 import type { ReplicaSet } from '../../../core/ring/quorum.ts';
 import { RequestSender, type OnRequestDone } from './request-sender.ts';
 import { TimestampQueries } from './timestamp-query.ts';
@@ -103,6 +110,12 @@ export interface CoordinatorOptions {
   readonly groupRequests: () => Pick<ClientRequests, 'get' | 'put'>;
   readonly writeListener: WriteListener;
 }
+
+type ScanStepRequest = Pick<ScanRequest, 'r' | 'timeoutMs' | 'client' | 'timeline'>;
+type ScanStep<Outcome> = (
+  nodeContext: NodeContext,
+  options: { readonly r: number; readonly timeoutMs: number },
+) => Promise<Outcome>;
 
 export class Coordinator implements ClientRequests {
   /** Admission control for all client requests. */
@@ -232,19 +245,38 @@ export class Coordinator implements ClientRequests {
   }
 
   /** Reads one page of a cluster-wide scan. `localResponder` serves the scan requests that are addressed to this node. */
-  async scan(request: ScanRequest, localResponder: () => LocalResponder): Promise<ScanOutcome> {
+  scan(request: ScanRequest, localResponder: () => LocalResponder): Promise<ScanOutcome> {
+    return this.#queueScanStep(request, (nodeContext, options) =>
+      coordinateScan(nodeContext, localResponder(), { ...request, ...options }),
+    );
+  }
+
+  /** Has the replicas count the keys of some token ranges. It is admitted like a page of a scan. */
+  countRanges(request: RangeCountRequest, localResponder: () => LocalResponder): Promise<RangeCountOutcome> {
+    return this.#queueScanStep(request, (nodeContext, options) =>
+      coordinateCount(nodeContext, localResponder(), { ...request, ...options }),
+    );
+  }
+
+  async #queueScanStep<Outcome extends { readonly kind: string }>(
+    request: ScanStepRequest,
+    step: ScanStep<Outcome>,
+  ): Promise<Outcome | ScanFailure> {
     request.timeline?.enter('overload');
     if (this.#scanCount++ >= replicaLimits.scanPagesInFlightMax)
       await new Promise<void>((start) => this.#waitingScans.push(start));
     try {
-      return await this.#scan(request, localResponder);
+      return await this.#admitScanStep(request, step);
     } finally {
       this.#scanCount--;
       this.#waitingScans.shift()?.();
     }
   }
 
-  async #scan(request: ScanRequest, localResponder: () => LocalResponder): Promise<ScanOutcome> {
+  async #admitScanStep<Outcome extends { readonly kind: string }>(
+    request: ScanStepRequest,
+    step: ScanStep<Outcome>,
+  ): Promise<Outcome | ScanFailure> {
     const { config, clock } = this.#nodeContext;
     const { r = config.quorum.r, timeoutMs = config.timing.requestTimeoutMs, client } = request;
     const deadlineMs = clock.monotonicNow() + timeoutMs;
@@ -252,7 +284,11 @@ export class Coordinator implements ClientRequests {
     if (refusal !== undefined) return { kind: 'unavailable', answered: 0, required: r, ...refusal };
     request.timeline?.enter('replicas');
     try {
-      return await this.#sender.scan({ ...request, r }, localResponder, deadlineMs);
+      return await this.#sender.runScanStep(
+        (nodeContext, remainingMs) =>
+          step(withSpan(nodeContext, client?.span), { r, timeoutMs: remainingMs }),
+        deadlineMs,
+      );
     } finally {
       this.gate.leave(notSampled, false);
     }

@@ -29,16 +29,9 @@ import type { Token } from '../../../core/ring/token.ts';
 import { siblingsContentType } from '../../../core/siblings/sibling-codec.ts';
 import { LargeFetchLimiter } from '../admission/large-fetch-limiter.ts';
 import { ReadRepair } from '../../repair/read-repair.ts';
-import type {
-  ReadOutcome,
-  RequestOptions,
-  ScanOutcome,
-  ScanRequest,
-  WriteOutcome,
-} from '../api/request-outcomes.ts';
+import type { ReadOutcome, RequestOptions, WriteOutcome } from '../api/request-outcomes.ts';
 import type { ClientRequest, ReadRequest, WriteRequest } from '../api/client-request.ts';
 import { coordinateReads } from './coordinate-read.ts';
-import { coordinateScan, type LocalResponder } from './coordinate-scan.ts';
 import { coordinateWrites } from './coordinate-write.ts';
 import { withSpan, type NodeContext } from '../../node-context.ts';
 import { RouteBatches, RequestRoutes, type Route } from './request-routes.ts';
@@ -100,22 +93,17 @@ export class RequestSender {
     for (const resume of this.#placementWaiters.splice(0)) resume();
   }
 
-  /**
-   * Reads one page of a cluster-wide scan. `deadlineMs` is the deadline, in monotonic time. `localResponder` serves the scan requests that are addressed
-   * to this node.
-   */
-  async scan(
-    { from, limit, filter, r, client }: ScanRequest & { readonly r: number },
-    localResponder: () => LocalResponder,
+  /** Runs one step of a scan or count, and repeats it if the placement changes. `deadlineMs` is in monotonic time. */
+  async runScanStep<Outcome extends { readonly kind: string }>(
+    step: (nodeContext: NodeContext, timeoutMs: number) => Promise<Outcome>,
     deadlineMs: number,
-  ): Promise<ScanOutcome> {
+  ): Promise<Outcome> {
     for (;;) {
       const nodeContext = this.#nodeContext;
       const remainingMs = (): number => Math.max(1, Math.ceil(deadlineMs - nodeContext.clock.monotonicNow()));
-      const pageRequest = { from, limit, filter, r, timeoutMs: remainingMs() };
-      const page = await coordinateScan(withSpan(nodeContext, client?.span), localResponder(), pageRequest);
-      if (!this.#shouldDiscard(nodeContext, page.kind === 'unavailable')) return page;
-      if (!(await this.#waitForPlacement(nodeContext, remainingMs()))) return page;
+      const outcome = await step(nodeContext, remainingMs());
+      if (!this.#shouldDiscard(nodeContext, outcome.kind === 'unavailable')) return outcome;
+      if (!(await this.#waitForPlacement(nodeContext, remainingMs()))) return outcome;
     }
   }
 
