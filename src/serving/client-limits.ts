@@ -155,7 +155,7 @@ export const clientLimits = {
    * small. This is enough for batching, and uses little memory even with the largest values.
    */
   redisKeyConcurrencyMax: 16,
-  /** `DBSIZE` counts a database of up to this many keys exactly. Counts per slot or of all databases need a node with at most this many. */
+  /** `INFO keyspace` counts exactly, and `CLUSTER` searches by slot, only on a node with at most this many keys. */
   redisKeysCountedMax: 20_000,
   /**
    * Maximum distinct wrong passwords from one address within `loginWindowMs`. Beyond this, only cached credentials are accepted from that

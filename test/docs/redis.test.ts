@@ -42,7 +42,7 @@ test('the Redis reference states the actual limits', () => {
     `A script has ${clientLimits.scriptMemoryBytesMax / 1024 ** 2} MiB`,
     `last ${grouped(clientLimits.scriptsCachedMax)} scripts, up to ${clientLimits.scriptCacheBytesMax / 1024 ** 2} MiB`,
     `${grouped(clientLimits.scriptsCachedMax)} scripts of at most ${clientLimits.storedScriptBytesMax / 1024} KiB`,
-    `holds up to ${grouped(clientLimits.redisKeysCountedMax)} keys`,
+    `a node with up to ${grouped(clientLimits.redisKeysCountedMax)} records`,
   ]) {
     assert.ok(text.includes(limit), `"${limit}" is not there`);
   }

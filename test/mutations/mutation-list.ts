@@ -14,6 +14,7 @@ import { groupMutations } from './group-mutations.ts';
 import { homeMutations } from './home-mutations.ts';
 import { hostResolverMutations } from './host-resolver-mutations.ts';
 import { hungDiskMutations } from './hung-disk-mutations.ts';
+import { keyCountMutations } from './key-count-mutations.ts';
 import { listingMutations } from './listing-mutations.ts';
 import { limpingMutations } from './limping-mutations.ts';
 import { redactionMutations } from './redaction-mutations.ts';
@@ -79,6 +80,7 @@ export const mutations: readonly Mutation[] = [
   ...proxyMutations,
   ...hungDiskMutations,
   ...limpingMutations,
+  ...keyCountMutations,
   ...listingMutations,
   ...operatorMutations,
   ...storageMutations,

@@ -15,11 +15,13 @@ const names = (prefix: string, count: number): string[] =>
   Array.from({ length: count }, (_, index) => `${prefix}${index}`);
 const mset = (keys: readonly string[]): string => `MSET ${keys.join(' x ')} x`;
 
-function assertAbout(actual: unknown, expected: number): void {
-  assert.ok(Math.abs(Number(actual) / expected - 1) < 0.08, `${String(actual)} is not about ${expected}`);
+/** Checks the size of database 1 in a reply of `INFO`. */
+function assertAbout(info: unknown, expected: number): void {
+  const actual = /db1:keys=(\d+)/.exec(String(info))?.[1];
+  assert.ok(Math.abs(Number(actual) / expected - 1) < 0.08, `${actual} is not about ${expected}`);
 }
 
-test('DBSIZE estimates a large database from a sample, and counts a small one beside it exactly [slow]', async (context) => {
+test('DBSIZE counts a large database exactly, and INFO keyspace estimates it [slow]', async (context) => {
   const { access } = createAccess({
     default: { isAdmin: true, read: [''], write: [''] },
     alice: { read: ['@db1/a:'] },
@@ -31,17 +33,19 @@ test('DBSIZE estimates a large database from a sample, and counts a small one be
     await node.put({ key: Buffer.from(name), value: new Uint8Array(1), expiresAtMs: node.wallMs + 1_000 });
   await call(client, 'MSET plain x cart:1 x @home/1 x {g}zero x');
   await call(client, 'SELECT 1');
-  assertAbout(await call(client, 'DBSIZE'), 28_000);
+  assert.equal(await call(client, 'DBSIZE'), 28_000);
   await call(client, mset(names('{g}', 5_000)));
-  assertAbout(await call(client, 'DBSIZE'), 33_000);
+  assert.equal(await call(client, 'DBSIZE'), 33_000);
+  assertAbout(await call(client, 'INFO keyspace'), 33_000);
   await call(alice, 'AUTH alice alice-token');
   await call(alice, 'SELECT 1');
-  assertAbout(await call(alice, 'DBSIZE'), 14_000);
+  assert.equal(await call(alice, 'DBSIZE'), 14_000);
+  assertAbout(await call(alice, 'INFO keyspace'), 14_000);
   await call(client, 'SELECT 0');
   assert.equal(await call(client, 'DBSIZE'), 4);
   node.wallMs += 1_000;
   await call(client, 'SELECT 1');
-  assert.equal(await call(client, 'DBSIZE'), 5_000, 'expired keys do not make a database large');
+  assert.equal(await call(client, 'DBSIZE'), 5_000);
 });
 
 test('INFO keyspace lists every readable database of a large store', async (context) => {

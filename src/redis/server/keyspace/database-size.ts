@@ -1,5 +1,5 @@
 /**
- * Counts the live keys of a database by scanning the cluster. Tokens are key hashes, so the start of a scan is a random sample. If it shows
+ * Estimates the sizes of the databases for `INFO`, by scanning the cluster. Tokens are key hashes, so the start of a scan is a random sample. If it shows
  * that the database is large, the scan stops, and the count is extrapolated.
  */
 
@@ -21,6 +21,7 @@ import {
 import { distinct } from '../../engine/key-batches.ts';
 import type { Session } from '../session.ts';
 import { isLargeSample, KeyCounts } from './key-counts.ts';
+import { listReadPrefixes } from './key-scopes.ts';
 import { unwrapPage } from './key-pages.ts';
 import { countTaggedKeys } from './tagged-key-counts.ts';
 
@@ -28,7 +29,7 @@ const { redisKeysCountedMax, keysPageMax } = clientLimits;
 /** The maximum number of prefixes in an index filter. */
 const filterPrefixesMax = 255;
 
-interface Scope extends Pick<ScanRequest, 'timeline' | 'tagGroups' | 'recordPrefixes'> {
+interface Scope extends Pick<ScanRequest, 'tagGroups' | 'recordPrefixes'> {
   readonly database: Database;
   /** Limits the count to the stored keys with this prefix. The default is the database's prefix. */
   readonly prefix?: Uint8Array | undefined;
@@ -46,14 +47,11 @@ interface Sample {
 }
 
 /** Counts or estimates the keys of its database that the client may read. An estimate has no expiry statistics. Throws `CommandError`. */
-export async function countLiveKeys(
-  session: Session,
-  timeline?: ScanRequest['timeline'],
-): Promise<KeyCounts> {
+export async function estimateDatabaseSize(session: Session): Promise<KeyCounts> {
   const slots = session.server.clusterClients.chooseShare(session, 'count');
   const { database } = session.server;
   const recordPrefixes = await chooseRecordPrefixes(session, database);
-  return await countDatabase(session, { database, recordPrefixes, timeline, slots });
+  return await countDatabase(session, { database, recordPrefixes, slots });
 }
 
 /**
@@ -82,18 +80,6 @@ export async function estimateDatabaseSizes(session: Session): Promise<ReadonlyM
     sizes.set(database.index, counts);
   }
   return sizes;
-}
-
-/** The prefixes of the keys that the client may read, without those that extend another. */
-function listReadPrefixes(session: Session): readonly Buffer[] {
-  const { users } = session.server.access;
-  if (users === undefined) return [defaultDatabase.prefix];
-  const prefixes = distinct(
-    (session.resolveUser(users)?.readPrefixes ?? []).map((prefix) => Buffer.from(prefix)),
-  );
-  return prefixes.filter(
-    (prefix) => !prefixes.some((other) => other !== prefix && startsWith(keyBytes(prefix), other)),
-  );
 }
 
 async function countUntaggedKeys(
@@ -131,7 +117,7 @@ async function countDatabase(session: Session, { slots, ...scope }: Scope): Prom
 
 async function takeSample(
   session: Session,
-  { database, prefix = database.prefix, slots, recordPrefixes, tagGroups, timeline }: Scope,
+  { database, prefix = database.prefix, slots, recordPrefixes, tagGroups }: Scope,
 ): Promise<Sample> {
   const { node, server, mayReadAll } = session;
   const request = {
@@ -139,7 +125,6 @@ async function takeSample(
     prefix,
     recordPrefixes,
     tagGroups,
-    timeline,
     splitsGroups: true,
     // Listing a large key group takes seconds, and clients often request the key count as they connect.
     summarizesGroupsAbove: mayReadAll ? keysPageMax : Infinity,

@@ -1,4 +1,4 @@
-/** Counts of keys, for `DBSIZE` and `INFO`. */
+/** Counts of keys, for `INFO`. */
 
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import type { KeyEntry } from '../../../node/requests/api/request-outcomes.ts';

@@ -155,8 +155,8 @@ test('DBSIZE counts the keys of a large key group without listing them', async (
   await harness.call('SET', '{long}brief', 'x', 'PX', '10');
   await harness.call('SET', '{short}brief', 'x', 'PX', '10');
   harness.node.wallMs += 10;
-  // One expired key of the large group is still counted, since no command has accessed it.
-  assert.equal(await harness.call('DBSIZE'), ':1504\r\n');
+  assert.equal(await harness.call('DBSIZE'), ':1503\r\n');
+  // `INFO` still counts the expired key of the large group, since no command has accessed it.
   assert.match(await harness.call('INFO', 'keyspace'), /db0:keys=1504,/);
 });
 

@@ -43,8 +43,10 @@ import {
 } from './key-pages.ts';
 import { OperationMeter, type MeteredRequest } from '../../memory/operation-meter.ts';
 import { ReplyBuilder } from '../../memory/reply-builder.ts';
-import { countLiveKeys, estimateDatabaseSizes } from './database-size.ts';
+import { estimateDatabaseSize, estimateDatabaseSizes } from './database-size.ts';
 import { getDatabaseCounts, type KeyCounts } from './key-counts.ts';
+import { buildDatabaseScope } from './key-scopes.ts';
+import { formatStoreError } from '../../engine/store-replies.ts';
 import { encodeCursor, isCursorAfter, decodeCursor, resumeScan, tagCursor } from './scan-cursor.ts';
 import type { Session } from '../session.ts';
 import { mapInBatches } from '../../engine/key-batches.ts';
@@ -102,11 +104,8 @@ export const scanCommands: readonly Command[] = [
   defineServerCommand(
     'dbsize',
     'server readonly fast 1.0.0 @keyspace request_policy:all_shards response_policy:agg_sum needs:user',
-    'Returns the number of keys. For a large database, returns an estimate.',
-    {
-      run: async (session, _, request) =>
-        integerReply((await countLiveKeys(session, request?.timeline)).keys),
-    },
+    'Returns the number of keys.',
+    { run: countKeys },
   ),
 ];
 
@@ -319,12 +318,23 @@ async function randomKey(session: Session, _args: Args, request?: MeteredRequest
   return nullReply;
 }
 
+async function countKeys(session: Session, _args: Args, request?: MeteredRequest): Promise<Reply> {
+  const outcome = await session.node.countKeys({
+    scope: buildDatabaseScope(session),
+    slots: session.server.clusterClients.chooseShare(session, 'count'),
+    client: session,
+    timeline: request?.timeline,
+  });
+  if (outcome.kind === 'unavailable') throw new CommandError(formatStoreError(outcome.code, outcome.message));
+  return integerReply(outcome.count);
+}
+
 /** Counts the live keys of each database, keyed by database index. If there are too many keys to count, estimates them. */
 export async function countKeysByDatabase(session: Session): Promise<ReadonlyMap<number, KeyCounts>> {
   const { node, server, mayReadAll } = session;
   // A cluster-mode client uses only one database.
   if (server.clusterClients.chooseShare(session, 'count') !== undefined)
-    return new Map([[server.database.index, await countLiveKeys(session)]]);
+    return new Map([[server.database.index, await estimateDatabaseSize(session)]]);
   if (node.storage().keys > clientLimits.redisKeysCountedMax) return await estimateDatabaseSizes(session);
   const counts = new Map<number, KeyCounts>();
   const summarizesGroupsAbove = mayReadAll ? clientLimits.keysPageMax : Infinity;
