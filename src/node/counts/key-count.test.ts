@@ -3,8 +3,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createUsers } from '../../../test/support/access/known-users.ts';
-import { bytes, kill, second } from '../../../test/support/node/sim-harness.ts';
+import { bytes, kill, second, someValue } from '../../../test/support/node/sim-harness.ts';
 import { named, withCountStage } from '../../../test/support/redis/count-stage.ts';
+import { areInSync, first, withTwoRegions } from '../../../test/support/sim/two-regions.ts';
 import { baseLevel } from '../../core/cluster/cluster-level.ts';
 
 const groups = ['{}', 'bull:'];
@@ -123,6 +124,19 @@ test('a restricted user counts only readable keys, also within a branch or a gro
       default: { read: ['a:', 'b:1', 'bull:2', 'c', '@db1/'] },
     });
     assert.equal(await client.call('DBSIZE'), 5);
+  }));
+
+test('each region counts its own replicas, also while the other is unreachable [slow]', () =>
+  withTwoRegions({}, async (regions) => {
+    const { eu, us, until } = regions;
+    const request = { scope: { prefixes: [bytes('a:')], excludedPrefixes: [] } };
+    await regions.join();
+    await first(eu).put({ key: bytes('a:1'), value: someValue });
+    await until(() => areInSync(regions));
+    regions.partition();
+    await first(eu).put({ key: bytes('a:2'), value: someValue });
+    assert.deepEqual(await first(eu).countKeys(request), { kind: 'counted', count: 2 });
+    assert.deepEqual(await first(us).countKeys(request), { kind: 'counted', count: 1 });
   }));
 
 test('below its compatibility level, a count sends only the requests of a scan', () =>
