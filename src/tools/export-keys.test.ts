@@ -7,10 +7,12 @@ import { crc32 } from '../core/bytes/crc32.ts';
 import { nextHistory } from '../core/record/history.ts';
 import { encodeRecord } from '../core/record/record.ts';
 import { murmur3 } from '../core/ring/partitioner.ts';
+import { compareTokens } from '../core/ring/token.ts';
 import { CommandFailure } from '../program/command-failure.ts';
-import { exportKeys } from './export-keys.ts';
+import { exportKeys, type ExportOptions } from './export-keys.ts';
 import { formatLine } from './json-line.ts';
 import { LongTask } from './long-task.ts';
+import { budgetBytes } from './reply-budget.ts';
 import { RetryingClient } from './retrying-client.ts';
 
 test('an unreadable key is reported and the export continues, but a node that is not ready aborts it', async (t) => {
@@ -82,16 +84,26 @@ test('a value that a round rewrote unchanged is exported with its write time, no
   assert.deepEqual(versions, ['1000-2-n1.test']);
 });
 
-for (const ending of ['drains', 'fails'] as const) {
-  test(`an export reads about one large value per connection ahead of a stalled output, and ends once that ${ending}`, async (t) => {
+/** With small values first, the reads of the large ones are sent with estimates that are far too low. */
+for (const [smallCount, ending] of [
+  [0, 'fails'],
+  [200, 'drains'],
+] as const) {
+  test(`after ${smallCount} small values, an export holds at most twice its budget for a stalled output, and ends once that ${ending}${smallCount > 0 ? ' [slow]' : ''}`, async (t) => {
     const { port, node } = await startHarness(t);
-    const [dot, value] = [{ wallMs: 1_000, counter: 0, actor: 'n1.test' }, Buffer.alloc(512 * 1024)];
-    for (let index = 0; index < 200; index++)
-      node.records.set(
-        `k${index}`,
-        encodeRecord({ key: Buffer.from(`k${index}`), dot, value }, crc32, murmur3),
-      );
-    const exportTo = async (write: () => Promise<void>): ReturnType<typeof exportKeys> => {
+    const largeValue = Buffer.alloc(4 * 1024 * 1024);
+    const dot = { wallMs: 1_000, counter: 0, actor: 'n1.test' };
+    const keys = Array.from({ length: smallCount + 16 }, (_, index) => Buffer.from(`k${index}`));
+    // Too large for a batch, so that the estimate follows them.
+    const smallValue = Buffer.alloc(17 * 1024);
+    const inListedOrder = keys.toSorted((left, right) =>
+      compareTokens(murmur3.tokenOf(left), murmur3.tokenOf(right)),
+    );
+    for (const [index, key] of inListedOrder.entries()) {
+      const value = index < smallCount ? smallValue : largeValue;
+      node.records.set(key.toString(), encodeRecord({ key, dot, value }, crc32, murmur3));
+    }
+    const exportTo = async (write: ExportOptions['write']): ReturnType<typeof exportKeys> => {
       using client = new RetryingClient({ host: '127.0.0.1', port });
       const onRefused = (): void => undefined;
       return await exportKeys({
@@ -105,18 +117,22 @@ for (const ending of ['drains', 'fails'] as const) {
     };
     const output = new EventEmitter();
     const drained = once(output, 'drain').then(() => undefined);
-    let heldCount = 0;
-    const stalled = exportTo(() => (heldCount++, drained));
+    let heldBytes = 0;
+    const stalled = exportTo(async ({ value }) => {
+      if (value.length < largeValue.length) return;
+      heldBytes += value.length;
+      await drained;
+    });
     // These exports take long enough for the stalled one to read all that it will.
     for (let round = 0; round < 2; round++) await exportTo(() => Promise.resolve());
-    const heldCountMax = heldCount;
+    const heldBytesMax = heldBytes;
     if (ending === 'drains') output.emit('drain');
     else output.emit('error', new CommandFailure('the disk is full'));
     const { keyCount, failure } = await stalled;
     assert.deepEqual(
       [keyCount, failure?.message],
-      ending === 'drains' ? [200, undefined] : [0, 'the disk is full'],
+      ending === 'drains' ? [keys.length, undefined] : [0, 'the disk is full'],
     );
-    assert.ok(heldCountMax <= 100, `${heldCountMax} values were held`);
+    assert.ok(heldBytesMax <= 2 * budgetBytes, `${heldBytesMax} bytes were held`);
   });
 }

@@ -1,4 +1,4 @@
-/** Reads all keys of a cluster with their values, page by page. */
+/** Reads all keys of a cluster with their values, page by page, within a budget of bytes (`reply-budget.ts`). */
 
 import type * as z from 'zod';
 
@@ -27,6 +27,7 @@ import {
 import { ExpiredFieldFilter, type ExportedPart } from './expired-field-filter.ts';
 import { readOverlongKey } from './overlong-keys.ts';
 import { PartSpool } from './part-spool.ts';
+import { budgetBytes, ReplyBudget, type ReplyReservation } from './reply-budget.ts';
 import type { RedisServer } from './redis-migration/redis-client.ts';
 import type { KeyVersion } from './version-writer.ts';
 
@@ -70,6 +71,7 @@ export interface ExportResult {
 export async function exportKeys(options: ExportOptions): Promise<ExportResult> {
   const { client, redisServer, task, prefix, onRefused } = options;
   const write = keepPartsTogether(options);
+  const budget = new ReplyBudget();
   let keyCount = 0;
   let isPartial = false;
   let wasMigrating = await isMigratingKeys(client);
@@ -80,16 +82,19 @@ export async function exportKeys(options: ExportOptions): Promise<ExportResult> 
       isPartial ||= page.partial === true;
       await forEachConcurrently(page.keys, async (fields) => {
         const key = decodeKeyFields(fields);
+        using reservation = budget.open();
         try {
           if (options.selects?.(key) === false) return;
           const isExported =
             key.length > limits.keyBytesMax && redisServer !== undefined
-              ? await exportOverlongKey(redisServer, key, write)
-              : await exportKey(client, key, write);
+              ? await exportOverlongKey(redisServer, key, write, reservation)
+              : await exportKey(client, key, write, reservation);
           if (isExported) keyCount++;
         } catch (error) {
-          if (!(error instanceof KeyRefusedError) && !(error instanceof StoreError)) throw error;
-          onRefused(key, error.message);
+          if (error instanceof KeyRefusedError || error instanceof StoreError)
+            return onRefused(key, error.message);
+          if (error instanceof Error) budget.abort(error);
+          throw error;
         }
       });
       if (page.cursor === null) {
@@ -106,24 +111,25 @@ export async function exportKeys(options: ExportOptions): Promise<ExportResult> 
   }
 }
 
-/** Takes all parts of one key. */
-type WriteParts = (parts: AsyncGenerator<ExportedPart>) => Promise<void>;
+/** Takes all parts of one key. `isSplit` says whether there are several. */
+type WriteParts = (
+  parts: AsyncGenerator<ExportedPart>,
+  options: { readonly isSplit: boolean },
+) => Promise<void>;
 
-/** Writes no other key between the parts of a collection, or after one that could not be finished. Reads pause for a slow output. */
-function keepPartsTogether({ client, write }: ExportOptions): WriteParts {
+/** Writes no other key between the parts of a collection, or after one that could not be finished. */
+function keepPartsTogether({ write }: ExportOptions): WriteParts {
   let largeWrite: Promise<void> | undefined;
-  const writeLarge = async (first: ExportedPart, others: AsyncIterable<ExportedPart>): Promise<void> => {
-    await write(first);
-    for await (const part of others) await write(part);
+  const writeLarge = async (parts: AsyncIterable<ExportedPart>): Promise<void> => {
+    for await (const part of parts) await write(part);
     largeWrite = undefined;
   };
-  return async (parts) => {
-    const first = await parts.next();
-    if (first.done === true) return;
-    await client.holdWhile(first.value.value.length, async () => {
-      for (let other = largeWrite; other !== undefined; other = largeWrite) await other;
-      await (first.value.isLast ? write(first.value) : (largeWrite = writeLarge(first.value, parts)));
-    });
+  return async (parts, { isSplit }) => {
+    // A collection is read back from its spool only when its turn has come, since its reservation does not cover the spooled parts.
+    const only = isSplit ? undefined : await parts.next();
+    if (only?.done === true) return;
+    for (let other = largeWrite; other !== undefined; other = largeWrite) await other;
+    await (only === undefined ? (largeWrite = writeLarge(parts)) : write(only.value));
   };
 }
 
@@ -170,13 +176,14 @@ export async function exportKey(
   client: RetryingClient,
   key: Uint8Array,
   write: WriteParts,
+  reservation?: ReplyReservation,
 ): Promise<boolean> {
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     let etag: string | undefined;
     const filter = new ExpiredFieldFilter();
     await using spool = new PartSpool<ExportedPart>();
     for (let firstIndex = 0; ;) {
-      const reply = await readPart(client, key, { firstIndex, etag });
+      const reply = await readPart(client, key, { firstIndex, etag, reservation });
       if (reply.status === 404 && firstIndex === 0) return false;
       // The key was modified or deleted after the previous part was read.
       if (firstIndex > 0 && reply.status !== 206) break;
@@ -190,7 +197,7 @@ export async function exportKey(
       ))
         await spool.add(part);
       if (isLast) {
-        await write(spool.parts());
+        await write(spool.parts(), spool);
         return filter.hasContent;
       }
       firstIndex = Number(lastIndex) + 1;
@@ -201,12 +208,19 @@ export async function exportKey(
 }
 
 /** Returns false if the key no longer exists. */
-async function exportOverlongKey(node: RedisServer, key: Uint8Array, write: WriteParts): Promise<boolean> {
+async function exportOverlongKey(
+  node: RedisServer,
+  key: Uint8Array,
+  write: WriteParts,
+  reservation: ReplyReservation,
+): Promise<boolean> {
+  // A script's reply cannot be dropped by its size, so such keys are read one at a time.
+  await reservation.reserve(budgetBytes);
   const whole = await readOverlongKey(node, key);
   if (whole === undefined) return false;
   await using spool = new PartSpool<ExportedPart>();
   await spool.add(whole);
-  await write(spool.parts());
+  await write(spool.parts(), spool);
   return true;
 }
 
@@ -223,11 +237,19 @@ export function currentTimeMs({ headers }: HttpReply): number {
 async function readPart(
   client: RetryingClient,
   key: Uint8Array,
-  { firstIndex, etag }: { readonly firstIndex: number; readonly etag: string | undefined },
+  {
+    firstIndex,
+    etag,
+    reservation,
+  }: {
+    readonly firstIndex: number;
+    readonly etag: string | undefined;
+    readonly reservation: ReplyReservation | undefined;
+  },
 ): Promise<HttpReply> {
   const headers = { range: `items=${firstIndex}-`, ...(etag === undefined ? {} : { 'if-match': etag }) };
   const read = (accept: string): Promise<HttpReply> =>
-    client.send({ method: 'GET', path: keyPath(key), headers: { accept, ...headers } });
+    client.send({ method: 'GET', path: keyPath(key), headers: { accept, ...headers } }, { reservation });
   const reply = await read(acceptHeader);
   // Status 300 means that the key has siblings. They are exported as one line, with the metadata that replicas need to merge them.
   return reply.status === 300 ? await read(siblingsContentType) : reply;

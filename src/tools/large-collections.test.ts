@@ -202,18 +202,22 @@ test('an export that is cut off imports no part of a collection [slow]', async (
     });
   }
   // Both lists become ready to be written at the same moment.
-  const readParts = Reflect.get(PartSpool.prototype, 'parts');
+  const addPart = Reflect.get(PartSpool.prototype, 'add');
   let readyCount = 0;
   let release = (): void => undefined;
   const bothReady = new Promise<void>((resolve) => (release = resolve));
-  t.mock.method(PartSpool.prototype, 'parts', async function* (this: PartSpool<{ isLast: boolean }>) {
-    const parts = [];
-    for await (const part of readParts.call(this)) parts.push(part);
-    if (++readyCount === lists.length) release();
-    await bothReady;
-    yield* parts;
-  });
+  const added = t.mock.method(
+    PartSpool.prototype,
+    'add',
+    async function (this: PartSpool<{ isLast: boolean }>, part: Parameters<typeof this.add>[0]) {
+      await addPart.call(this, part);
+      if (!part.isLast) return;
+      if (++readyCount === lists.length) release();
+      await bothReady;
+    },
+  );
   const lines = await exported(source, 2);
+  added.mock.restore();
   const keys = lines.map((line) => Buffer.from(parseLine(Buffer.from(line)).key).toString());
   assert.match(keys.join(''), /^(?:000111|111000)$/);
   const [head = '', middle = '', end = '', ...other] = lines;

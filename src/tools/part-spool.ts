@@ -19,6 +19,11 @@ export class PartSpool<Fields extends { readonly isLast: boolean }> implements A
   /** The last part stays in memory, so that a value of one part needs no file. */
   #lastPart: Part<Fields> | undefined;
 
+  /** Whether the value has several parts. */
+  get isSplit(): boolean {
+    return this.#spooled.length > 0;
+  }
+
   /** Throws `CommandFailure` if the temporary file cannot be written. */
   async add(part: Part<Fields>): Promise<void> {
     if (part.isLast) return void (this.#lastPart = part);

@@ -3,7 +3,7 @@
  * must be idempotent, or be sent with `isAtMostOnce`. The first attempts of concurrent requests share batches.
  */
 
-import type { Agent } from 'node:http';
+import type { Agent, IncomingHttpHeaders } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import * as z from 'zod';
@@ -12,6 +12,7 @@ import { createKeepAliveAgent, requestNode, type NodeReply } from '../program/ap
 import { formatAddress, type Address } from '../program/address.ts';
 import { CommandFailure } from '../program/command-failure.ts';
 import { throwIfAuthFailed, formatErrorReply, parseReply } from '../program/api-client/reply-fields.ts';
+import { budgetBytes, type ReplyReservation } from './reply-budget.ts';
 import { RequestBatches, type BulkRequest } from './request-batches.ts';
 
 const requestTimeoutMs = 30_000;
@@ -26,8 +27,6 @@ const notAppliedSchema = z.object({ outcome: z.literal('not-applied') });
 const concurrencyMax = 256;
 /** Maximum open connections. A connection carries one request at a time, so additional requests wait for a free connection. */
 const connectionsMax = 64;
-/** The size of the unconsumed replies from which requests pause. The small values of all requests in flight stay below it. */
-const heldBytesMax = 16 * 1024 * 1024;
 
 /** The cluster cannot read or write this key, although it serves other keys. */
 export class KeyRefusedError extends CommandFailure {}
@@ -45,6 +44,8 @@ export interface RetryOptions {
   readonly mayNeedLogin?: boolean;
   /** Set to throw `KeyRefusedError` instead of resending a write that may have taken effect. The request must accept JSON. */
   readonly isAtMostOnce?: boolean;
+  /** For a read: the reservation that its reply must fit, unless that is small enough for a batch. */
+  readonly reservation?: ReplyReservation | undefined;
 }
 
 export class RetryingClient implements Disposable {
@@ -55,10 +56,6 @@ export class RetryingClient implements Disposable {
   /** Resumes each request that waits for a connection: with undefined once it has one, or else with its failure. */
   readonly #waiting: ((failure?: NodeReply) => void)[] = [];
   #busyConnectionCount = 0;
-  #heldBytes = 0;
-  /** Resumes each request that waits for the caller to consume earlier replies. */
-  readonly #paused: (() => void)[] = [];
-  #resumedAtMs = -Infinity;
 
   constructor(address: Address, retryTimeoutMs = retryTimeoutMsDefault) {
     this.#address = address;
@@ -77,13 +74,17 @@ export class RetryingClient implements Disposable {
       failsFast = false,
       mayNeedLogin = false,
       isAtMostOnce = false,
+      reservation,
     }: RetryOptions = {},
   ): Promise<HttpReply> {
-    const startMs = performance.now();
+    let deadlineMs = performance.now() + retryTimeoutMs;
+    // The wait for a reservation says nothing about the node.
+    const onWaited = (waitedMs: number): void => void (deadlineMs += waitedMs);
     for (let backoffMs = backoffMsMin; ; backoffMs = Math.min(2 * backoffMs, backoffMsMax)) {
       const mayBatch = backoffMs === backoffMsMin && !isAtMostOnce;
       const reply =
-        (mayBatch ? await this.#batches.trySend(request) : undefined) ?? (await this.#sendOnce(request));
+        (mayBatch ? await this.#batches.trySend(request) : undefined) ??
+        (await (reservation ? this.#sendReserved(request, reservation, onWaited) : this.#sendOnce(request)));
       // A 403 is not an authentication failure: the user may still have permission for other requests.
       if (reply.kind === 'answered' && reply.status !== 403 && !(mayNeedLogin && reply.status === 401))
         throwIfAuthFailed(this.#address, reply);
@@ -96,8 +97,7 @@ export class RetryingClient implements Disposable {
           `it is unknown whether the key was written: ${this.#describeFailure(reply)}`,
         );
       if (failsFast) throw new CommandFailure(this.#describeFailure(reply));
-      // The retry timeout restarts after a pause, which says nothing about the node.
-      if (performance.now() + backoffMs > Math.max(startMs, this.#resumedAtMs) + retryTimeoutMs) {
+      if (performance.now() + backoffMs > deadlineMs) {
         const isKeySpecific = reply.kind === 'answered' && (await this.#isReady());
         throw new (isKeySpecific ? KeyUnavailableError : CommandFailure)(this.#describeFailure(reply));
       }
@@ -105,25 +105,28 @@ export class RetryingClient implements Disposable {
     }
   }
 
-  /**
-   * Applies backpressure: `bytes` of replies count as held until `consume` settles, and requests pause while too many are held. So a slow
-   * consumer leaves about one large reply per connection in memory. `consume` must not wait for a request.
-   */
-  async holdWhile(bytes: number, consume: () => Promise<void>): Promise<void> {
-    this.#heldBytes += bytes;
-    try {
-      await consume();
-    } finally {
-      this.#heldBytes -= bytes;
-      if (this.#heldBytes < heldBytesMax && this.#paused.length > 0) {
-        this.#resumedAtMs = performance.now();
-        for (const resume of this.#paused.splice(0)) resume();
-      }
-    }
-  }
-
   [Symbol.dispose](): void {
     this.#agent.destroy();
+  }
+
+  /** Repeats the read until its reply fits the reservation. It waits without a connection, which the keys that it waits for may need. */
+  async #sendReserved(
+    request: BulkRequest,
+    reservation: ReplyReservation,
+    onWaited: (waitedMs: number) => void,
+  ): Promise<NodeReply> {
+    for (;;) {
+      const startMs = performance.now();
+      await reservation.reserve();
+      onWaited(performance.now() - startMs);
+      const head = { isAccepted: true };
+      const reply = await this.#sendOnce({
+        ...request,
+        acceptsReply: (status, headers) =>
+          (head.isAccepted = reservation.tryAccept(countHeldBytes(status, headers))),
+      });
+      if (head.isAccepted) return reply;
+    }
   }
 
   /**
@@ -137,8 +140,6 @@ export class RetryingClient implements Disposable {
       if (failure !== undefined) return failure;
     }
     try {
-      if (this.#heldBytes >= heldBytesMax)
-        await new Promise<void>((resolve) => void this.#paused.push(resolve));
       const options = { ...request, timeoutMs: requestTimeoutMs, agent: this.#agent };
       const reply = await requestNode(this.#address, options);
       if (reply.kind !== 'answered' && reply.failure === 'timeout')
@@ -162,6 +163,13 @@ export class RetryingClient implements Disposable {
     if (reply.kind !== 'answered') return `${addressText} is not responding: ${reply.message}`;
     return `${addressText}: ${formatErrorReply(reply.status, reply.body)}`;
   }
+}
+
+/** The bytes that a reply makes its key hold. A part of a collection, or a list of siblings, is still held while the next reply arrives. */
+function countHeldBytes(status: number, headers: IncomingHttpHeaders): number {
+  // A node always sends the length, but a proxy may remove it.
+  const bytes = Number(headers['content-length'] ?? budgetBytes);
+  return status === 206 || status === 300 ? 2 * bytes : bytes;
 }
 
 function mayHaveTakenEffect(reply: NodeReply): boolean {

@@ -99,4 +99,28 @@ export const costMutations: readonly Mutation[] = [
     replace: 'this.#busyConnectionCount < Infinity',
     tests: ['src/tools/retrying-client.test.ts'],
   },
+  {
+    name: 'export-reserves-before-it-fetches',
+    guarantee: 'an export sends only as many reads as its budget has room for',
+    file: 'src/tools/reply-budget.ts',
+    find: 'if (!fits && !this.#isStalled()) return;',
+    replace: '',
+    tests: ['src/tools/reply-budget.test.ts'],
+  },
+  {
+    name: 'export-drops-what-does-not-fit',
+    guarantee: 'an export holds at most twice its budget, even if large values follow small ones',
+    file: 'src/tools/reply-budget.ts',
+    find: 'othersBytes + bytes <= reservedBytesMax',
+    replace: 'true',
+    tests: ['src/tools/export-keys.test.ts'],
+  },
+  {
+    name: 'export-finishes-a-collection-first',
+    guarantee: 'collections that wait for larger parts do not pile up in an export',
+    file: 'src/tools/reply-budget.ts',
+    find: "share.droppedBytes > 0 ? 'unshift' : 'push'",
+    replace: "'push'",
+    tests: ['src/tools/reply-budget.test.ts'],
+  },
 ];

@@ -163,7 +163,7 @@ export const migrationMutations: readonly Mutation[] = [
     guarantee: 'an export has no part of a collection that was deleted while it was read',
     file: 'src/tools/export-keys.ts',
     find: 'await spool.add(part);',
-    replace: 'await write((async function* () { yield part; })());',
+    replace: 'await write((async function* () { yield part; })(), { isSplit: false });',
     tests: ['src/tools/large-collections.test.ts'],
   },
   {

@@ -72,6 +72,8 @@ export interface NodeRequest {
   readonly agent?: Agent | undefined;
   /** Aborts the request. */
   readonly signal?: AbortSignal | undefined;
+  /** Called before the body is read. If it returns false, the connection is closed, and the request counts as `unanswered`. */
+  readonly acceptsReply?: (status: number, headers: IncomingHttpHeaders) => boolean;
 }
 
 /** Creates an agent that reuses connections to a node. The caller must destroy it. */
@@ -171,6 +173,13 @@ export function requestNode(address: Address, options: NodeRequest): Promise<Nod
       else finish({ kind: 'unreachable', message, failure: 'other', isUntrusted: true });
     });
     outgoing.on('response', (incoming) => {
+      const status = incoming.statusCode ?? 0;
+      incoming.on('error', (error) => fail(error.message));
+      if (options.acceptsReply?.(status, incoming.headers) === false) {
+        fail('the reply was dropped');
+        outgoing.destroy();
+        return;
+      }
       const chunks: Buffer[] = [];
       let length = 0;
       incoming.on('data', (chunk: Buffer) => {
@@ -180,9 +189,7 @@ export function requestNode(address: Address, options: NodeRequest): Promise<Nod
         fail(`the reply is larger than ${programLimits.clientReplyBytesMax} bytes`);
         outgoing.destroy();
       });
-      incoming.on('error', (error) => fail(error.message));
       incoming.on('end', () => {
-        const status = incoming.statusCode ?? 0;
         finish({ kind: 'answered', status, headers: incoming.headers, body: Buffer.concat(chunks) });
       });
     });
