@@ -196,8 +196,8 @@ export const replicaLimits = {
   intentsPerBatch: 256,
   /** Transactions share a ledger only while their records total at most this size, because each commit rewrites all of them. */
   sharedLedgerBytesMax: 16 * kibibyte,
-  /** The maximum number of stored Paxos promises that one background sweep checks for abandoned rounds. */
-  promisesPerSweep: 256,
+  /** The number of abandoned Paxos promises that a node clears at once. With 50 ms between the nodes, 100,000 then take half a minute. */
+  promisesPerBatch: 512,
   /**
    * The maximum number of partitions per request when Merkle hashes are compared to validate a new tombstone floor. Each hash
    * requires a scan of all versions in its partition.

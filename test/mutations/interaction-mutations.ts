@@ -14,8 +14,8 @@ export const interactionMutations: readonly Mutation[] = [
     name: 'foreign-promises-are-swept',
     guarantee: 'the promises of a cancelled move are deleted, however many others lack a quorum',
     file: 'src/node/consensus/promise-sweep.ts',
-    find: 'if (!isFullScan) await this.#sweepForeignPartitions(signal);',
-    replace: '',
+    find: 'first = last && nextToken(last.token);',
+    replace: 'first = undefined;',
     tests: ['src/node/members/removal-under-updates.test.ts'],
   },
   {

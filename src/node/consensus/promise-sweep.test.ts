@@ -11,6 +11,7 @@ import { encodeRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { withOverrides } from '../../sim/with-overrides.ts';
 import type { Store } from '../../storage/store.ts';
+import { replicaLimits } from '../replica-limits.ts';
 import { AtomicUpdates } from './atomic-updates.ts';
 
 test('the promises of large records are all cleared, but only a few at a time', (context) => {
@@ -32,6 +33,18 @@ test('the promises of large records are all cleared, but only a few at a time', 
     assert.deepEqual(await store.storedPromises(5), []);
   });
 });
+
+test('the promises that an overload leaves behind are cleared together, also if only the last replica has them [slow]', () =>
+  withSimCluster({}, async ({ node, nodes, world }) => {
+    const dot = { wallMs: node(1).wallNow(), counter: 0, actor: 'n9.gone' };
+    const store = nodes[0].store ?? assert.fail();
+    const keys = Array.from({ length: 8 * replicaLimits.promisesPerBatch }, (_, index) => keyOf(index));
+    await store.prepare(keys.map((key) => encodeRecord({ key, dot }, crc32, murmur3)));
+    await world.sleep(3_000_000);
+    assert.equal(node(1).counters()['agreement.claims-abandoned'], undefined);
+    await world.sleep(15_000_000);
+    assert.deepEqual(await store.storedPromises(1), []);
+  }));
 
 test('the cluster record changes immediately, even while a replica fails to clear a promise', () => {
   let isRefusing = false;

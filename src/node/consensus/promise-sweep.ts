@@ -5,6 +5,8 @@
  * The first live replica clears the promise by running a Paxos round that rewrites the key's value unchanged. The other replicas do the
  * same after a longer delay, in case the first replica does not have the promise.
  *
+ * Each sweep visits all promises, a page at a time, so that the many that an overload leaves behind grow old together.
+ *
  * A promise is deleted without a round if this node is not a replica of the key, if the key stores concurrent versions as siblings, or if
  * another region runs consensus for the key.
  *
@@ -18,6 +20,7 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import { allTokens, nextToken, partitionOf, formatToken, type Token } from '../../core/ring/token.ts';
 import { yieldToEventLoop } from '../../ports/clock.ts';
 import type { Store } from '../../storage/store.ts';
+import { quorumSizes } from './quorum-sizes.ts';
 import { BackgroundTask } from '../background-task.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { NodeContext } from '../node-context.ts';
@@ -31,7 +34,6 @@ export class PromiseSweep {
    * may have been ahead.
    */
   #firstSeenMs = new Map<string, number>();
-  #hasSweptForeignPartitions = false;
 
   constructor(options: {
     readonly nodeContext: NodeContext;
@@ -56,40 +58,48 @@ export class PromiseSweep {
   }
 
   async #sweep(signal: AbortSignal): Promise<number> {
-    const { clock, config, observer, replica, homes } = this.#nodeContext;
+    const { clock, config, observer, homes } = this.#nodeContext;
     const { requestTimeoutMs, heartbeatMs } = config.timing;
-    const storedPromises = await this.#store.storedPromises(replicaLimits.promisesPerSweep);
-    const isRelevant = (promise: StoredRecord): boolean =>
-      modeOf(this.#nodeContext, promise).usesPaxos && replica.owns(promise.token);
-    const relevantPromises = storedPromises.filter(isRelevant);
-    const obsoletePromises = storedPromises.filter((promise) => !relevantPromises.includes(promise));
-    await Promise.all(obsoletePromises.map((promise) => this.#store.removePromise(promise)));
-    const isFullScan = storedPromises.length < replicaLimits.promisesPerSweep;
-    if (!isFullScan) await this.#sweepForeignPartitions(signal);
-    const nowMs = clock.monotonicNow();
-    this.#firstSeenMs = new Map(
-      relevantPromises.map((promise) => [
-        promiseId(promise),
-        this.#firstSeenMs.get(promiseId(promise)) ?? nowMs,
-      ]),
-    );
-    const duePromises = relevantPromises.filter((promise) =>
-      this.#isDue(promise, nowMs - (this.#firstSeenMs.get(promiseId(promise)) ?? nowMs)),
-    );
-    if (duePromises.length > 0) observer.count('agreement.claims-abandoned', duePromises.length);
-    for (const batch of this.#splitBySize(duePromises))
-      if (!signal.aborted) await this.#settle(batch, signal);
+    // Ages count up to the start, so that a long sweep does not reach the promises that an earlier replica is clearing.
+    const startedAtMs = clock.monotonicNow();
+    const firstSeenMs = new Map<string, number>();
+    let hasMovingKeys = false;
+    for (let first: Token | undefined = allTokens.first; first !== undefined;) {
+      const page = await this.#store.storedPromises(replicaLimits.promisesPerBatch, { ...allTokens, first });
+      const promises = await this.#removeObsolete(page);
+      const duePromises = promises.filter((promise) => {
+        const id = promiseId(promise);
+        const seenAtMs = this.#firstSeenMs.get(id) ?? clock.monotonicNow();
+        firstSeenMs.set(id, seenAtMs);
+        return this.#isDue(promise, Math.max(0, startedAtMs - seenAtMs));
+      });
+      hasMovingKeys ||= promises.some((promise) => homes?.getHome(promise).kind === 'moving');
+      if (duePromises.length > 0) observer.count('agreement.claims-abandoned', duePromises.length);
+      for (const batch of this.#splitBySize(duePromises))
+        if (!signal.aborted) await this.#settle(batch, signal);
+      if (signal.aborted) return requestTimeoutMs;
+      const last = page.at(-1);
+      first = last && nextToken(last.token);
+      if (first !== undefined) await yieldToEventLoop(clock);
+    }
+    this.#firstSeenMs = firstSeenMs;
     if (homes?.mustClearPromises !== true) return requestTimeoutMs;
     // Any request may choose a sloppy quorum, so a write may exist only on one replica and in a hint. So before keys are handed over to
     // another region, all hints must have been delivered.
     const hasNoPendingHints = !homes.isHandingOff || this.#store.hints().length === 0;
-    if (
-      isFullScan &&
-      hasNoPendingHints &&
-      !relevantPromises.some((promise) => homes.getHome(promise).kind === 'moving')
-    )
-      homes.onPromisesCleared();
+    if (hasNoPendingHints && !hasMovingKeys) homes.onPromisesCleared();
     return heartbeatMs;
+  }
+
+  /** Resolves to the other promises. One in a partition that this node does not own would block a later move of that partition to it. */
+  async #removeObsolete(promises: readonly StoredRecord[]): Promise<readonly StoredRecord[]> {
+    const { obsolete = [], relevant = [] } = Object.groupBy(promises, (promise) =>
+      modeOf(this.#nodeContext, promise).usesPaxos && this.#nodeContext.replica.owns(promise.token)
+        ? 'relevant'
+        : 'obsolete',
+    );
+    await Promise.all(obsolete.map((promise) => this.#store.removePromise(promise)));
+    return relevant;
   }
 
   /** A round holds each replica's copy of its record, outside every memory budget. So only a few large records are rewritten at once. */
@@ -110,34 +120,14 @@ export class PromiseSweep {
   }
 
   /**
-   * Deletes promises in partitions that this node does not own, which would block a later move of those partitions to it. Otherwise they
-   * could wait for ever behind promises that lack a quorum. Once per epoch is enough, since only an owner makes promises.
-   */
-  async #sweepForeignPartitions(signal: AbortSignal): Promise<void> {
-    if (this.#hasSweptForeignPartitions) return;
-    const { clock, replica } = this.#nodeContext;
-    let first: Token | undefined = allTokens.first;
-    while (first !== undefined && !signal.aborted) {
-      const promises = await this.#store.storedPromises(replicaLimits.promisesPerSweep, {
-        ...allTokens,
-        first,
-      });
-      const foreignPromises = promises.filter(({ token }) => !replica.owns(token));
-      await Promise.all(foreignPromises.map((promise) => this.#store.removePromise(promise)));
-      const last = promises.at(-1);
-      first = last && nextToken(last.token);
-      await yieldToEventLoop(clock);
-    }
-    this.#hasSweptForeignPartitions = true;
-  }
-
-  /**
    * Whether this node has waited long enough to clear the promise. The first live replica waits for two request timeouts, the second for
-   * four, and so on.
+   * four, and so on. Without a quorum, the round would only fail.
    */
   #isDue(promise: StoredRecord, ageMs: number): boolean {
     const { placement, isUp, config, homes } = this.#nodeContext;
     const replicaIds = placement.replicaIds(partitionOf(promise.token, placement.partitions)).filter(isUp);
+    const { prepare, accept } = quorumSizes(config.quorum);
+    if (replicaIds.length < Math.max(prepare, accept)) return false;
     const rank = replicaIds.indexOf(config.id);
     // No node starts updates of a key that is moving to another home region, so the first replica need not wait.
     const delayFactor = homes?.getHome(promise).kind === 'moving' ? rank : rank + 1;
