@@ -314,9 +314,8 @@ export class DynamoNode implements NodeApi {
   }
 
   localRecordBytes(key: Uint8Array): number | undefined {
-    const token = this.partitioner.tokenOf(key);
-    const isKnown = this.#epochState.replica.owns(token) && this.groupOf(key) === undefined;
-    return isKnown ? this.#options.store.recordBytes(token) : undefined;
+    if (this.groupOf(key) !== undefined) return undefined;
+    return this.#epochState.replica.recordBytes(this.partitioner.tokenOf(key));
   }
 
   async waitForRemoteRegion(

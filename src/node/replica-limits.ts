@@ -48,10 +48,12 @@ export const replicaLimits = {
   quietPeerMs: 50,
   /**
    * The maximum number of records in one atomic read, which holds them all in memory. The records are read in batches of
-   * `snapshotBatchRecords`, so that other requests can run in between.
+   * `snapshotBatchRecords`, so that other requests can run in between. A batch also ends at `snapshotBatchBytes`, so that a read of too
+   * many bytes stops early.
    */
   snapshotRecordsMax: 50_000,
   snapshotBatchRecords: 1_000,
+  snapshotBatchBytes: 4 * mebibyte,
   /** The maximum number of unanswered requests per peer, which bounds the backlog for a paused peer. */
   peerRequestsInFlightMax: 16_384,
   /**
@@ -73,6 +75,26 @@ export const replicaLimits = {
    * fewer refusals, but after a second or more clients time out and drop their connections.
    */
   admissionWaitMsMax: 750,
+  /**
+   * The size classes of commands on several records: the highest cost of a command, and the cost that the class may have in flight. A
+   * written record costs 1. Most scripts are small, and most pipelines and cache lookups at most medium.
+   *
+   * Three nodes on two cores commit 1,024 records in about 0.2 s, and each round trip of another request waits behind some of them. Small
+   * commands get more, because thousands of connections may each have one in flight.
+   */
+  workClasses: [
+    { costMax: 16, budget: 2_048 },
+    { costMax: 256, budget: 1_024 },
+    { costMax: Infinity, budget: 1_024 },
+  ],
+  /** This many bytes of values weigh as much as a record, so the budget of a class holds as many as `largeWriteBytesMax`. */
+  workBytesPerRecord: 8 * kibibyte,
+  /** The cost of reading a record, as a share of the cost of writing it in a transaction. */
+  workPerReadRecord: 0.25,
+  /** The most work that waits in one size class: a few seconds' worth. A further command is refused at once. */
+  workQueuedMax: 32_768,
+  /** The longest wait in that queue, for when the commands ahead are unusually slow. */
+  workWaitMsMax: 10_000,
   /**
    * How long a starting node holds client requests while it connects to its peers. This leaves time to retry a failed connection attempt.
    */

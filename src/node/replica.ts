@@ -535,6 +535,11 @@ export class Replica {
     return this.owns(token) && this.#store.consensusDot(token) !== undefined;
   }
 
+  /** The size of this node's copy of a record, which is 0 if the key is absent. Undefined if this node is no replica of the key. */
+  recordBytes(token: Token): number | undefined {
+    return this.owns(token) ? this.#store.recordBytes(token) : undefined;
+  }
+
   /** Throws if this node must not store the record, either as a replica or as a hint for `hintFor`. */
   check(record: StoredRecord, hintFor?: NodeId): void {
     this.#validator.check(record, hintFor);

@@ -56,6 +56,8 @@ export class RequestPipeline {
     const records: RecordRequests & KeyIsolation & LocalWriters = {
       requests: coordinator,
       updateRecords: (request) => updates.update(request),
+      runWideRead: (...args) => coordinator.runWideRead(...args),
+      localRecordBytes: (key) => epochState().replica.recordBytes(store.partitioner.tokenOf(key)),
       hasBacklog: (keys) => updates.hasBacklog(keys),
       localConsensusBytes: (key) => {
         const token = store.partitioner.tokenOf(key);

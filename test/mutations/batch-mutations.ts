@@ -17,8 +17,8 @@ export const batchMutations: readonly Mutation[] = [
     name: 'steps-look-twice',
     guarantee: 'a multi-key read sees all its keys at one moment',
     file: 'src/node/groups/atomic-collect.ts',
-    find: 'if (all.length === 1) return',
-    replace: 'if (all.length > 0) return',
+    find: 'if (shareMoment(all)) return listReads(all);\n    const cut',
+    replace: 'if (all.length > 0) return listReads(all);\n    const cut',
     tests: ['src/node/transactions/multi-record.test.ts'],
   },
   {

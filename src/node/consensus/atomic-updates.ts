@@ -1,6 +1,6 @@
 /**
  * The proposer's entry point: atomic updates by per-key consensus (docs/internals/consensus.md). There is no leader, so any node can
- * coordinate an update. An update passes admission control, waits in the queue of each record that it uses (key-queues.ts), and is applied
+ * coordinate an update. An update passes admission control (update-admission.ts), waits in the queue of each record that it uses (key-queues.ts), and is applied
  * by a Paxos round (round.ts).
  *
  * Keys that never get an atomic update have no consensus overhead. After a key's first atomic update, its replicas refuse plain
@@ -23,7 +23,6 @@ import type { Token } from '../../core/ring/token.ts';
 import { decodeSiblings, siblingsContentType } from '../../core/siblings/sibling-codec.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { TreePages } from '../pages/tree-pages.ts';
-import { notSampled } from '../requests/admission/admission-gate.ts';
 import {
   writeToMutation,
   toPutMutation,
@@ -64,11 +63,9 @@ import {
   type UpdateOptions,
 } from './pending-update.ts';
 import type { RoundOptions } from './round-types.ts';
+import { UpdateAdmission } from './update-admission.ts';
 import { BatchRounds } from './batch-rounds.ts';
 import { isUpdatedElsewhere, YieldingUpdates } from './yielding-updates.ts';
-
-/** The fraction of its timeout that a request may spend waiting for admission. */
-const admissionWaitFraction = 0.5;
 
 /** With fewer waiting transactions, or on a smaller share of its records, a multi-key read costs less as quorum reads than as a round. */
 const backlogTransactionsMin = 4;
@@ -81,6 +78,7 @@ export class AtomicUpdates implements Consensus {
   readonly #homes: Pick<HomeRegions, 'getHome'>;
   #phases: PaxosPhases;
   readonly #queues: KeyQueues<PendingUpdate>;
+  readonly #admission: UpdateAdmission;
   readonly #leases: KeyLeases;
   readonly #yieldingUpdates: YieldingUpdates;
   readonly #updateContext: UpdateContext;
@@ -113,6 +111,11 @@ export class AtomicUpdates implements Consensus {
       isOnlyContended: (keys, durationMs) => this.#isOnlyContended(keys, durationMs),
       onQueueTimeout: () => nodeContext.observer.count('key-queue.timeouts'),
     };
+    this.#admission = new UpdateAdmission({
+      nodeContext: () => this.#nodeContext,
+      coordinator,
+      enqueue: (updateOptions) => this.#enqueue(updateOptions),
+    });
     this.#leases = new KeyLeases(() => this.#nodeContext, this.#replicaSetOf);
     this.#yieldingUpdates = new YieldingUpdates(() => this.#nodeContext);
     const roundOptions: RoundOptions = {
@@ -134,6 +137,7 @@ export class AtomicUpdates implements Consensus {
       }),
       leases: this.#leases,
       stallDetector: coordinator.stallDetector,
+      admitGrowth: (update, bytes) => this.#admission.admitGrowth(update, bytes),
       read: (key) => this.#read(key),
       validateKey: (key) => validateUpdateHome(homes.getHome(key)) ?? validateNotReserved(key),
     };
@@ -176,53 +180,12 @@ export class AtomicUpdates implements Consensus {
 
   /** Runs a client's atomic update. Updating several records requires a compatibility level that supports transactions. Never rejects. */
   update<Result>(request: MultiKeyUpdateRequest<Result>): Promise<UpdateOutcome<Result>> {
-    const { config, clock, nodeClock } = this.#nodeContext;
-    const { client, timeoutMs = config.timing.requestTimeoutMs } = request;
-    const startedAtMs = clock.monotonicNow();
     // An earlier attempt may be a plain write that is still stored as a hint. The retry's ballot must be higher than that write's
     // timestamp, so that the hint can't overwrite the retry later.
-    for (const attempt of request.retryOf ?? none) nodeClock.observe(attempt);
+    for (const attempt of request.retryOf ?? none) this.#nodeContext.nodeClock.observe(attempt);
     let problem = this.#validateKey(request.key);
     for (const key of request.keys ?? none) problem ??= this.#validateKey(key);
-    const admission = problem ?? this.#coordinator.enter(client, 'write', admissionWaitFraction * timeoutMs);
-    if (!(admission instanceof Promise)) return this.#onAdmission(request, admission, startedAtMs, timeoutMs);
-    return this.#awaitAdmission(request, admission, startedAtMs, timeoutMs);
-  }
-
-  async #awaitAdmission<Result>(
-    request: MultiKeyUpdateRequest<Result>,
-    admission: Promise<Refusal | undefined>,
-    startedAtMs: number,
-    timeoutMs: number,
-  ): Promise<UpdateOutcome<Result>> {
-    request.timeline?.enter('overload');
-    const refusal = await admission;
-    const waitedMs = this.#nodeContext.clock.monotonicNow() - startedAtMs;
-    const remainingMs = Math.max((1 - admissionWaitFraction) * timeoutMs, timeoutMs - waitedMs);
-    return await this.#onAdmission(request, refusal, startedAtMs, remainingMs);
-  }
-
-  #onAdmission<Result>(
-    request: MultiKeyUpdateRequest<Result>,
-    refusal: Refusal | undefined,
-    startedAtMs: number,
-    timeoutMs: number,
-  ): Promise<UpdateOutcome<Result>> {
-    return new Promise((resolve) => {
-      if (refusal !== undefined)
-        return resolve(this.#recordStats({ kind: 'refused', ...refusal }, startedAtMs));
-      this.#enqueue(request, 'request', timeoutMs, (outcome) => {
-        this.#coordinator.gate.leave(notSampled, false);
-        resolve(this.#recordStats(outcome, startedAtMs));
-      });
-    });
-  }
-
-  #recordStats<Result>(outcome: UpdateOutcome<Result>, startedAtMs: number): UpdateOutcome<Result> {
-    const { clock, observer } = this.#nodeContext;
-    this.#coordinator.durations.forUpdate(outcome).add(clock.monotonicNow() - startedAtMs);
-    if ('code' in outcome && outcome.code === 'QUORUM_NOT_MET') observer.count('changes.unavailable');
-    return outcome;
+    return this.#admission.run(request, problem);
   }
 
   #findSilentReplicas({ token }: TokenKey, durationMs: number): readonly NodeId[] {
@@ -413,23 +376,21 @@ export class AtomicUpdates implements Consensus {
     purpose: UpdatePurpose,
     timeoutMs = this.#nodeContext.config.timing.requestTimeoutMs,
   ): Promise<UpdateOutcome<Result>> {
-    return new Promise((resolve) => this.#enqueue(request, purpose, timeoutMs, resolve));
+    return new Promise((resolve) => {
+      // The cast is safe because the outcome carries the result of `decide`, which has type `Result`.
+      this.#enqueue({ request, purpose, timeoutMs, onOutcome: resolve as UpdateOptions['onOutcome'] });
+    });
   }
 
-  #enqueue<Result>(
-    request: MultiKeyUpdateRequest<Result>,
-    purpose: UpdatePurpose,
-    timeoutMs: number,
-    callback: (outcome: UpdateOutcome<Result>) => void,
-  ): void {
-    // The cast is safe because the outcome carries the result of `decide`, which has type `Result`.
-    const onOutcome = callback as (outcome: UpdateOutcome<unknown>) => void;
-    const update = new PendingUpdate({ request, purpose, timeoutMs, onOutcome }, this.#updateContext);
+  #enqueue(options: UpdateOptions): PendingUpdate {
+    const { request, purpose } = options;
+    const update = new PendingUpdate(options, this.#updateContext);
     if (purpose === 'request' || purpose === 'plain write') this.#yieldingUpdates.onEnqueued(update);
     request.timeline?.enter('key-queue');
     // A read of many records would otherwise wait while their writers pass in several small batches. Those writers now share its round.
     if (purpose === 'request' && update.isMultiRecord && isRewrite(update)) this.#queues.addAhead(update);
     else this.#queues.add(update);
+    return update;
   }
 
   /** Reads a key from a majority of its replicas. It bypasses admission control, since the update has already been admitted. */

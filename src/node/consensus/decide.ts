@@ -39,6 +39,7 @@ import { KeyStates, type RoundRecord } from './key-states.ts';
 import { totalPageBytes, type PrepareResult } from './paxos-phases.ts';
 import { enterPhase, isRewrite, type NamedKey, type Outcome, type PendingUpdate } from './pending-update.ts';
 import { extraRoundMs } from './quorum-sizes.ts';
+import type { RoundOptions } from './round-types.ts';
 
 export function toRoundRecord(
   { pages }: Pick<NodeContext, 'pages'>,
@@ -89,6 +90,7 @@ export interface DecideContext extends PreviewSources {
   readonly required: number;
   readonly isContended: (key: NamedKey) => boolean;
   readonly stallDetector: Pick<StallDetector, 'dropIfAbandoned'>;
+  readonly admitGrowth: RoundOptions['admitGrowth'];
   /** `onSlow` is called repeatedly while a slow update function runs, to extend the timeouts of waiting updates. */
   readonly batch: { onSlow(cause: 'slow-batch' | 'slow-round'): void };
 }
@@ -183,11 +185,13 @@ class Decider {
   }
 
   #onResult(updates: readonly PendingUpdate[], proposal: DecideResult): MaybePromise<DecideResult> {
-    const { nodeContext, batch } = this.#context;
+    const { nodeContext, batch, admitGrowth } = this.#context;
     const { valueBytesMax } = nodeContext.config;
     if (proposal === 'unfinished') batch.onSlow('slow-batch');
     else if (this.#elapsedMs >= slowMsMin) batch.onSlow('slow-round');
     if (proposal === undefined) return undefined;
+    // An update that must be admitted again leaves the batch. The others run again without it.
+    for (const update of updates) if (!admitGrowth(update, 0)) return emptyProposal;
     const discoverer = this.#findDiscoverer(updates, proposal);
     if (discoverer !== undefined) return this.#continueDiscovery(updates, discoverer);
     if (proposal === 'unfinished') return this.#resume(updates);
@@ -196,7 +200,21 @@ class Decider {
     // Updates whose pages need several RPCs are split over several rounds, unless they are a transaction.
     const isIndivisible = updates.length === 1 || proposal.isTransaction;
     const fits = problem === undefined && (isIndivisible || pagesFitInAccepts(proposal, valueBytesMax));
-    return fits ? proposal : this.#retryFirstHalf(updates, problem);
+    if (!fits) return this.#retryFirstHalf(updates, problem);
+    return !proposal.isTransaction || this.#admitBytes(proposal) ? proposal : emptyProposal;
+  }
+
+  /** Only now are the sizes of the new values known, and those of the old values on other nodes. */
+  #admitBytes({ updates, roundRecords }: RoundProposal): boolean {
+    const sizeOf = (record: DecidedRecord): number =>
+      countIntentBytes(record) + totalPageBytes(record.newPages);
+    const largeRecords = roundRecords.filter((record) => sizeOf(record) > replicaLimits.workBytesPerRecord);
+    if (largeRecords.length === 0) return true;
+    return updates.every(({ update }) => {
+      const usedRecords = largeRecords.filter(({ roundRecord }) => update.uses(roundRecord.key));
+      const bytes = usedRecords.reduce((sum, record) => sum + sizeOf(record), 0);
+      return this.#context.admitGrowth(update, bytes);
+    });
   }
 
   /**
@@ -546,6 +564,11 @@ export function pagesFitInAccepts({ roundRecords }: RoundProposal, valueBytesMax
   return true;
 }
 
+/** An intent holds the old value, and the new one if it differs. */
+function countIntentBytes({ roundRecord, record, isChanged }: DecidedRecord): number {
+  return (roundRecord.prepareResult.newest?.length ?? 0) + (isChanged ? record.length : 0);
+}
+
 /** Checks the size limits of a whole round, which can be exceeded even if each value is within its own limit. */
 function validateSize(
   { roundRecords, isTransaction }: RoundProposal,
@@ -553,10 +576,9 @@ function validateSize(
 ): Refusal | undefined {
   const code = 'VALUE_TOO_LARGE';
   let bytes = 0;
-  for (const { roundRecord, record, isChanged, newPages } of roundRecords) {
-    const intentBytes = isTransaction
-      ? (roundRecord.prepareResult.newest?.length ?? 0) + (isChanged ? record.length : 0)
-      : 0;
+  for (const decided of roundRecords) {
+    const { record, isChanged, newPages } = decided;
+    const intentBytes = isTransaction ? countIntentBytes(decided) : 0;
     if (intentBytes > valueBytesMax) {
       const message = `in a multi-key transaction, the old and new values of a key must total at most ${valueBytesMax} bytes`;
       return { code, message };

@@ -17,6 +17,7 @@ import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { PageLoader, TreePages } from '../pages/tree-pages.ts';
 import { describeSlowTransaction } from '../transactions/transaction-limits.ts';
+import type { Work, WorkPermit } from '../requests/admission/work-limiter.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { UpdateInput, UpdateOutcome, MultiKeyUpdateRequest } from '../requests/api/update-request.ts';
 import type { QuorumFailure } from '../requests/api/request-outcomes.ts';
@@ -48,6 +49,8 @@ export interface UpdateOptions {
   readonly request: MultiKeyUpdateRequest<unknown>;
   readonly purpose: UpdatePurpose;
   readonly timeoutMs: number;
+  /** The records that the update is known to need. By default those of the request's keys. */
+  readonly records?: readonly NamedKey[] | undefined;
   /**
    * A plain write that arrived late through hinted handoff. The round applies it unless it is superseded. Used only if `purpose` is
    * `settle`.
@@ -120,6 +123,10 @@ export class PendingUpdate {
    * function, so it would never finish if each round loaded its pages again.
    */
   keptPages: ReadonlyMap<string, TreePages | undefined> | undefined;
+  /** What admission control has granted to a client's update of several records. */
+  permit: WorkPermit | undefined;
+  /** Set if the update was refused only because it has turned out to need this much work. It is then admitted again. */
+  outgrownWork: Work | undefined;
   /** The number of failed rounds for this update. */
   failureCount = 0;
   isSettled = false;
@@ -146,9 +153,8 @@ export class PendingUpdate {
     this.#timeoutMs = timeoutMs;
     this.#onOutcome = options.onOutcome;
     this.#context = context;
-    this.records = [toNamedKey(request.key, context.partitioner)];
-    if (request.keys !== undefined && request.keys.length > 0)
-      this.#addRecords(request.keys.map((key) => toNamedKey(key, context.partitioner)));
+    this.records = options.records ?? listRecordKeys(request, context.partitioner);
+    if (this.isMultiRecord) this.#recordKeysByName = new Map(this.records.map((key) => [key.name, key]));
     const needsOwnPrepare = purpose === 'settle' || request.needsLatestTimestamp === true;
     // A slow batch of several records unlocks its queues, which would let a later plain write of the key overtake this one (W6).
     this.runsAlone = needsOwnPrepare || purpose === 'plain write';
@@ -156,7 +162,7 @@ export class PendingUpdate {
     this.runsAlone ||= purpose === 'resolve intent' && this.isMultiRecord;
     this.needsPrepare = needsOwnPrepare || this.retryOf.length > 0;
     this.#startedAtMs = context.clock.monotonicNow();
-    this.#deadlineMs = this.#startedAtMs + timeoutMs;
+    this.#deadlineMs = this.#startedAtMs + timeoutMs + extraRoundMs(this.records.length);
     this.#cancelTimer = context.clock.startTimer(timeoutMs / 2, this.#onHalfTimeout.bind(this));
   }
 
@@ -335,6 +341,21 @@ export function toNamedKey(key: Uint8Array, { tokenOf }: Partitioner): NamedKey 
     token: tokenOf(key),
     name: keyToString(keyBytes(source)),
   };
+}
+
+/** The distinct records of a request, sorted by name. The list ends as soon as it is too long for a transaction. */
+export function listRecordKeys(
+  { key, keys }: Pick<MultiKeyUpdateRequest<unknown>, 'key' | 'keys'>,
+  partitioner: Partitioner,
+): readonly NamedKey[] {
+  const first = toNamedKey(key, partitioner);
+  if (keys === undefined || keys.length === 0) return [first];
+  const byName = new Map([[first.name, first]]);
+  for (const other of keys) {
+    const namedKey = toNamedKey(other, partitioner);
+    if (byName.set(namedKey.name, namedKey).size > replicaLimits.recordsPerTransaction) break;
+  }
+  return sortByName(byName);
 }
 
 /** Records that the requests of these updates enter a phase. */

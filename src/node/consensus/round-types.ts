@@ -9,7 +9,7 @@ import type { TransactionLedgers } from '../transactions/transaction-ledgers.ts'
 import type { StallDetector } from '../requests/admission/stall-detector.ts';
 import type { KeyLeases } from './key-leases.ts';
 import type { PaxosPhases } from './paxos-phases.ts';
-import type { NamedKey, UpdateContext } from './pending-update.ts';
+import type { NamedKey, PendingUpdate, UpdateContext } from './pending-update.ts';
 
 export interface RoundOptions extends Pick<UpdateContext, 'describeReplicas'> {
   /** Returns the Paxos RPCs for the current replica placement. A round keeps using the placement that it started with. */
@@ -21,6 +21,8 @@ export interface RoundOptions extends Pick<UpdateContext, 'describeReplicas'> {
   readonly deferredIntents: DeferredIntents;
   readonly leases: KeyLeases;
   readonly stallDetector: Pick<StallDetector, 'watchSave' | 'dropIfAbandoned'>;
+  /** See `UpdateAdmission.admitGrowth`. */
+  readonly admitGrowth: (update: PendingUpdate, bytes: number) => boolean;
   /** Reads a record from a majority of its replicas. */
   readonly read: (key: NamedKey) => Promise<ReadOutcome>;
   /** Returns an error if clients can't update this record in this region. */

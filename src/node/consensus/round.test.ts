@@ -131,6 +131,7 @@ class ScriptedReplicas {
       ),
       read: () => assert.fail('this node is never sure of its own copy'),
       validateKey: () => undefined,
+      admitGrowth: () => true,
       stallDetector: { watchSave: () => undefined, dropIfAbandoned: () => this.isClientAbandoned() },
     };
     this.#queues = new KeyQueues(clock, (batch) => new BatchRounds(batch, options).start());

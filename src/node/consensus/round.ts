@@ -365,6 +365,7 @@ export class Round {
       batch: this.#batch,
       read: this.#options.read,
       stallDetector: this.#options.stallDetector,
+      admitGrowth: this.#options.admitGrowth,
     });
   }
 

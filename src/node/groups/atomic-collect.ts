@@ -7,8 +7,14 @@
  *
  * One pass is enough if all its reads share a moment (T8). A read that needs only whole transactions avoids the round (T9), unless this
  * node's own transactions are queuing up on its records. It then starts with the round.
+ *
+ * The read is admitted once, and only its own deadline ends it: a record whose read has timed out is read again.
  */
 
+import { countFitting } from '../../core/bytes/bytes.ts';
+import { valueByteLength } from '../../core/record/record-value.ts';
+import { formatSize } from '../../core/text/format-size.ts';
+import { estimateWork } from '../requests/admission/work-limiter.ts';
 import { hasSameValueAs } from '../../core/record/history.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { ReadOutcome, RequestOptions } from '../requests/api/request-outcomes.ts';
@@ -33,21 +39,34 @@ export interface KeyIsolation {
 export interface LocalWriters {
   /** See `AtomicUpdates.hasBacklog`. */
   readonly hasBacklog?: (recordKeys: readonly Uint8Array[]) => boolean;
+  /** See `Replica.recordBytes`. */
+  readonly localRecordBytes?: (recordKey: Uint8Array) => number | undefined;
   /** The size of this node's copy of a record; undefined unless that copy is a consensus version. */
   readonly localConsensusBytes?: (recordKey: Uint8Array) => number | undefined;
 }
 
 export interface CollectOptions {
-  readonly records: Pick<RecordRequests, 'wallNow' | 'updateRecords'> & KeyIsolation & LocalWriters;
-  /** Reads one record. If the request may span several records, this function must read from a majority of the replicas. */
+  readonly records: Pick<RecordRequests, 'wallNow' | 'updateRecords' | 'runWideRead'> &
+    KeyIsolation &
+    LocalWriters;
+  /** Reads the only record. If the request may span several records, this function must read from a majority of the replicas. */
   readonly read: (record: Uint8Array) => Promise<ReadOutcome>;
-  /** Reads several records from a majority of their replicas, in as few messages as possible. */
+  /** Reads records of an admitted read from a majority of their replicas, in as few messages as possible. */
   readonly readMany: (records: readonly Uint8Array[]) => Promise<readonly ReadOutcome[]>;
-  readonly isolation: RequestOptions['isolation'];
+  readonly command: Pick<RequestOptions, 'client' | 'timeline' | 'timeoutMs' | 'isolation' | 'readBytesMax'>;
   /** Yields to other requests between the batches of a large read. */
   readonly yieldToEventLoop: (() => Promise<void>) | undefined;
 }
 
+/** A collection that has been admitted. */
+interface Collection extends CollectOptions {
+  /** In wall-clock time. */
+  readonly deadlineMs: number;
+  /** The likely size of a record of which this node has no copy. */
+  readonly averageBytes: number;
+}
+
+const defaultTimeoutMs = 5_000;
 /** A round costs an fsync and delays writers, so it runs only after this many passes have found changes. */
 const failuresBeforeRound = 2;
 /** After this many, the changes are spread over too many records to find them one by one. The round then takes all that are under consensus. */
@@ -73,21 +92,42 @@ const keptChangingOutcome: UnavailableOutcome = {
 
 interface TrackedRecord {
   readonly key: Uint8Array;
+  readonly localBytes: number | undefined;
   /** The latest quorum read, and whether it lacks an earlier read that found the same value. */
   read: SuccessfulRead | undefined;
   hasChanged: boolean;
 }
 
-/** Resolves to the state of each record, in order. `deadlineMs` is in wall-clock time. */
+/** Resolves to the state of each record, in order. */
 export async function collectAtomically(
   keys: readonly Uint8Array[],
   options: CollectOptions,
-  deadlineMs: number,
 ): Promise<readonly CollectedRecord[] | UnavailableOutcome> {
-  const { records } = options;
+  const { records, read, command } = options;
+  if (keys[0] !== undefined && keys.length === 1) {
+    const outcome = await read(keys[0]);
+    return outcome.kind === 'unavailable' ? outcome : [outcome];
+  }
+  const all = keys.map((key): TrackedRecord => ({
+    key,
+    localBytes: records.localRecordBytes?.(key),
+    read: undefined,
+    hasChanged: false,
+  }));
+  const work = estimateWork(all, ({ localBytes }) => localBytes);
+  return await records.runWideRead(work, command, () => {
+    const deadlineMs = records.wallNow() + (command.timeoutMs ?? defaultTimeoutMs);
+    return collect(all, { ...options, deadlineMs, averageBytes: work.bytes / work.records });
+  });
+}
+
+async function collect(
+  all: readonly TrackedRecord[],
+  options: Collection,
+): Promise<readonly CollectedRecord[] | UnavailableOutcome> {
+  const { records, deadlineMs } = options;
   const startedAtMs = records.wallNow();
-  const all = keys.map((key): TrackedRecord => ({ key, read: undefined, hasChanged: false }));
-  const isReadAtomic = options.isolation === 'read atomic';
+  const isReadAtomic = options.command.isolation === 'read atomic';
   let busy: readonly TrackedRecord[] = isBacklogged(all, options)
     ? all.filter((record) => isCheapInRound(record, options))
     : [];
@@ -98,9 +138,8 @@ export async function collectAtomically(
   );
   if (firstFailure !== undefined) return firstFailure;
   if (busy.length === 0) {
-    if (all.length === 1) return listReads(all);
     if (shareMoment(all)) return listReads(all);
-    const cut = isReadAtomic ? await findCut(all, options, deadlineMs) : undefined;
+    const cut = isReadAtomic ? await findCut(all, options) : undefined;
     if (cut !== undefined) return cut;
     if (isReadAtomic) busy = all.filter(hasHadTransaction);
   }
@@ -125,10 +164,8 @@ export async function collectAtomically(
 }
 
 /** Whether this node's own transactions would spoil every pass. A read can then share their round, which needs no leases. */
-function isBacklogged(all: readonly TrackedRecord[], { records, isolation }: CollectOptions): boolean {
-  return (
-    isolation === 'read atomic' && all.length > 1 && records.hasBacklog?.(all.map(({ key }) => key)) === true
-  );
+function isBacklogged(all: readonly TrackedRecord[], { records, command }: CollectOptions): boolean {
+  return command.isolation === 'read atomic' && records.hasBacklog?.(all.map(({ key }) => key)) === true;
 }
 
 /** A round rewrites its records, and puts them under consensus. */
@@ -148,12 +185,12 @@ function shareMoment(tracked: readonly TrackedRecord[]): boolean {
 /** Prefers a snapshot, and settles for whole transactions if the records keep changing. Resolves to undefined if it finds neither. */
 async function findCut(
   all: readonly TrackedRecord[],
-  options: CollectOptions,
-  deadlineMs: number,
+  options: Collection,
 ): Promise<readonly SuccessfulRead[] | UnavailableOutcome | undefined> {
+  const { records, deadlineMs } = options;
   const firstPass = listReads(all);
   let cut: ReadAtomicCut<SuccessfulRead> | undefined;
-  for (let passCount = 2; passCount <= cutPassesMax && options.records.wallNow() < deadlineMs; passCount++) {
+  for (let passCount = 2; passCount <= cutPassesMax && records.wallNow() < deadlineMs; passCount++) {
     if (isBacklogged(all, options)) break;
     const failure = await readPass(all, options);
     if (failure !== undefined) return failure;
@@ -193,13 +230,13 @@ function isUnderConsensus({ read }: TrackedRecord): boolean {
 /** Reads the records at one moment. If that fails, the result is empty, so the next pass reads them like the others. */
 async function readAtomically(
   busy: readonly TrackedRecord[],
-  { records, read }: CollectOptions,
+  { records, readMany }: CollectOptions,
 ): Promise<ReadonlyMap<TrackedRecord, CollectedRecord>> {
   const [first, ...others] = busy;
   if (first === undefined || busy.length > replicaLimits.recordsPerTransaction) return new Map();
   if (others.length === 0) {
-    const outcome = await read(first.key);
-    return new Map(outcome.kind === 'unavailable' ? [] : [[first, outcome]]);
+    const [outcome] = await readMany([first.key]);
+    return new Map(outcome === undefined || outcome.kind === 'unavailable' ? [] : [[first, outcome]]);
   }
   const outcome = await records.updateRecords({
     key: first.key,
@@ -218,23 +255,51 @@ async function readAtomically(
 /** Reads each record once, and compares it with its previous read. Resolves to the first failure, if any. */
 async function readPass(
   tracked: readonly TrackedRecord[],
-  { read, readMany, yieldToEventLoop }: CollectOptions,
+  options: Collection,
 ): Promise<UnavailableOutcome | undefined> {
-  for (let start = 0; start < tracked.length; start += replicaLimits.snapshotBatchRecords) {
+  const {
+    averageBytes,
+    yieldToEventLoop,
+    command: { readBytesMax = Infinity },
+  } = options;
+  const { snapshotBatchRecords, snapshotBatchBytes } = replicaLimits;
+  let readBytes = 0;
+  for (let start = 0; start < tracked.length;) {
     if (start > 0) await yieldToEventLoop?.();
-    let batch = tracked.slice(start, start + replicaLimits.snapshotBatchRecords);
-    while (batch.length > 0) {
-      const keys = batch.map(({ key }) => key);
-      const outcomes = await (keys.length === 1 ? Promise.all(keys.map(read)) : readMany(keys));
-      const failures = batch.map((record, index) => track(record, outcomes[index]));
-      // A read may time out in the admission queue behind the others of its batch. It is repeated for as long as some of them succeed.
-      const hasProgress = failures.includes(undefined);
-      const failure = failures.find((item) => item && !(hasProgress && item.code === 'OVERLOADED'));
-      if (failure !== undefined) return failure;
-      batch = batch.filter((_, index) => failures[index] !== undefined);
-    }
+    const next = tracked.slice(start, start + snapshotBatchRecords);
+    const batch = next.slice(
+      0,
+      countFitting(next, snapshotBatchBytes, ({ localBytes }) => localBytes ?? averageBytes),
+    );
+    start += batch.length;
+    const failure = await readBatch(batch, options);
+    if (failure !== undefined) return failure;
+    for (const { read } of batch)
+      if (read?.kind === 'found' && read.record !== undefined) readBytes += valueByteLength(read.record);
+    if (readBytes > readBytesMax) return createTooLargeOutcome(readBytesMax);
   }
   return undefined;
+}
+
+/** Repeats the reads that time out, until the deadline. On a busy key, a read may wait for a Paxos round behind many transactions. */
+async function readBatch(
+  batch: readonly TrackedRecord[],
+  { records, readMany, deadlineMs }: Collection,
+): Promise<UnavailableOutcome | undefined> {
+  for (let unread = batch; ;) {
+    const outcomes = await readMany(unread.map(({ key }) => key));
+    const failures = unread.map((record, index) => track(record, outcomes[index]));
+    const timeout = failures.find((failure) => failure !== undefined);
+    const lastingFailure = failures.find((failure) => failure !== undefined && failure.isTimeout !== true);
+    if (timeout === undefined || lastingFailure !== undefined || records.wallNow() >= deadlineMs)
+      return lastingFailure ?? timeout;
+    unread = unread.filter((_, index) => failures[index] !== undefined);
+  }
+}
+
+function createTooLargeOutcome(bytesMax: number): UnavailableOutcome {
+  const message = `the values exceed ${formatSize(bytesMax)} in total. Split the read into commands of fewer keys`;
+  return { kind: 'unavailable', code: 'BAD_REQUEST', answered: 0, required: 0, message };
 }
 
 /** Notes the outcome of a read, and returns it if it is a failure. */

@@ -23,25 +23,22 @@ test('if the round of a backlogged read fails, the read still needs two passes t
     return { kind: 'found', version: record.version, record, answered: 2, required: 2 };
   };
   let passCount = 0;
-  const reads = await collectAtomically(
-    keys,
-    {
-      records: {
-        wallNow: () => 0,
-        hasBacklog: () => true,
-        localConsensusBytes: () => 1,
-        updateRecords: () => Promise.resolve({ kind: 'refused', code: 'OVERLOADED', message: 'busy' }),
-      },
-      read: (key) => Promise.resolve(toOutcome(key)),
-      readMany: (passKeys) => {
-        passCount++;
-        return Promise.resolve(passKeys.map(toOutcome));
-      },
-      isolation: 'read atomic',
-      yieldToEventLoop: undefined,
+  const reads = await collectAtomically(keys, {
+    records: {
+      wallNow: () => 0,
+      runWideRead: (_work, _command, read) => read(),
+      hasBacklog: () => true,
+      localConsensusBytes: () => 1,
+      updateRecords: () => Promise.resolve({ kind: 'refused', code: 'OVERLOADED', message: 'busy' }),
     },
-    1_000,
-  );
+    read: (key) => Promise.resolve(toOutcome(key)),
+    readMany: (passKeys) => {
+      passCount++;
+      return Promise.resolve(passKeys.map(toOutcome));
+    },
+    command: { isolation: 'read atomic' },
+    yieldToEventLoop: undefined,
+  });
   assert.ok(!('kind' in reads));
   assert.deepEqual([reads.length, passCount], [2, 2]);
 });

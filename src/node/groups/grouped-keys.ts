@@ -331,9 +331,12 @@ export class GroupedKeys implements Pick<NodeApi, 'updateKeys' | 'watch' | 'scan
             })
           : this.#readMajority(recordKey, options),
       readMany: (recordKeys) =>
-        this.#sharedReads.read(recordKeys, { ...this.#toMajority(options), needsMoment: true }),
-      isolation: options.isolation,
-      timeoutMs: options.timeoutMs,
+        this.#sharedReads.read(recordKeys, {
+          ...this.#toMajority(options),
+          needsMoment: true,
+          isAdmitted: true,
+        }),
+      command: options,
       yieldToEventLoop: this.#yieldToEventLoop,
     });
     return read.kind === 'read' && records.isOutdated ? await this.#readKeys(request) : read;

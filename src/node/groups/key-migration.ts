@@ -28,6 +28,7 @@ import { copyKey, keyBytes, keyView, keyToString } from '../../core/record/key-b
 import type { StoredRecord } from '../../core/record/record.ts';
 import { toCurrentValue } from '../consensus/key-state.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
+import type { Coordinator } from '../requests/coordinator/coordinator.ts';
 import type { FrontendNodeApi, NodeApi } from '../node-api.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { pagesUnavailableRefusal, withPages, type TreePages } from '../pages/tree-pages.ts';
@@ -48,6 +49,7 @@ import type { MutationContext, GroupTree, MigrationState } from './group-tree.ts
 export interface RecordRequests extends Pick<NodeApi, 'scan' | 'watch' | 'wallNow'> {
   readonly requests: ClientRequests;
   readonly updateRecords: FrontendNodeApi['updateKeys'];
+  readonly runWideRead: Coordinator['runWideRead'];
   readonly pagesOf: (record: StoredRecord | undefined) => TreePages | undefined;
 }
 

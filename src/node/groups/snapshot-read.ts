@@ -27,32 +27,28 @@ export interface SnapshotReadOptions extends CollectOptions {
   readonly records: CollectOptions['records'] & Pick<RecordRequests, 'pagesOf'>;
   /** The keys of the records that the request is known to need. The record that holds the request's first key comes first. */
   readonly knownRecordKeys: readonly Uint8Array[];
-  readonly timeoutMs: number | undefined;
 }
-
-const defaultTimeoutMs = 5_000;
 
 const tooManyKeysOutcome: UnavailableOutcome = {
   kind: 'unavailable',
   code: 'LIMIT_EXCEEDED',
   answered: 0,
   required: 0,
-  message: `too many keys in an atomic read: the limit is ${replicaLimits.snapshotRecordsMax}, and all keys in the same key group count as one`,
+  message: `too many keys in an atomic read: the limit is ${replicaLimits.snapshotRecordsMax}, and all keys in the same key group count as one. Split the read into commands of fewer keys`,
 };
 
 export async function readSnapshot(
   request: RequestRecords,
   options: SnapshotReadOptions,
 ): Promise<KeySnapshot | UnavailableOutcome> {
-  const { records, knownRecordKeys, timeoutMs = defaultTimeoutMs } = options;
-  const deadlineMs = records.wallNow() + timeoutMs;
+  const { records, knownRecordKeys } = options;
   const recordKeys = new Map<string, Uint8Array>();
   const addRecord = (recordKey: Uint8Array): undefined =>
     void recordKeys.set(keyToString(keyBytes(recordKey)), copyKey(recordKey));
   const readAll = (): ReturnType<typeof collectAtomically> =>
     recordKeys.size > replicaLimits.snapshotRecordsMax
       ? Promise.resolve(tooManyKeysOutcome)
-      : collectAtomically([...recordKeys.values()], options, deadlineMs);
+      : collectAtomically([...recordKeys.values()], options);
   for (const record of knownRecordKeys) {
     addRecord(record);
     if (recordKeys.size > replicaLimits.snapshotRecordsMax) return tooManyKeysOutcome;

@@ -101,13 +101,21 @@ export async function readIntent(
   const { ledger, after } = decodeIntent(intent);
   if (nodeContext.consensus.hasCommitted(intent.version.dot)) return toOutcome(after);
   const ledgerRead = await readLedgerShared(nodeContext, { ledger, dot: intent.version.dot }, deadlineMs);
+  // The later reads have only the rest of the timeout, so their missing replies say nothing about the replicas.
+  const toTimeout = (): ReadOutcome => {
+    const message = `${answered} replicas answered the read, but it timed out checking whether a transaction on this key has committed. Try again later.`;
+    return { kind: 'unavailable', code: 'QUORUM_NOT_MET', answered, required, message, isTimeout: true };
+  };
   if (ledgerRead === undefined) {
+    // A shared lookup may have a slightly earlier deadline.
+    if (clock.monotonicNow() >= deadlineMs - deadlineStepMs) return toTimeout();
     const message =
       'could not reach a quorum to check whether a transaction on this key has committed. Try again when more nodes are up.';
     return { kind: 'unavailable', code: 'QUORUM_NOT_MET', answered, required, message };
   }
   if (ledgerRead.entry?.isCommitted === true) return toOutcome(after);
   const secondRead = await readMajority(nodeContext, intent, deadlineMs);
+  if (secondRead.kind === 'unavailable' && secondRead.isTimeout === true) return toTimeout();
   if (secondRead.kind === 'unavailable' || secondRead.record?.isIntent !== true) return secondRead;
   return toOutcome(decodeIntent(secondRead.record).before);
 }

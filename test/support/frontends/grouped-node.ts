@@ -15,6 +15,7 @@ export function withGroups(node: MemoryNode, names: readonly string[]): NodeApi 
     records: {
       requests: node.requests,
       updateRecords: (request) => node.changeRecords(request),
+      runWideRead: (_work, _command, read) => read(),
       scan: (request) => node.scan(request),
       watch: (...watch) => node.watch(...watch),
       wallNow: () => node.wallNow(),

@@ -294,6 +294,7 @@ export class MemoryNode implements NodeApi {
     partitioner: murmur3,
     records: {
       requests: { get: (reads) => this.requests.get(reads), put: () => {}, flushAfter: () => {} },
+      runWideRead: (_work, _command, read) => read(),
       updateRecords: (request) => this.changeRecords(request),
       scan: (request) => this.scan(request),
       watch: (...watch) => this.watch(...watch),

@@ -56,6 +56,10 @@ export interface RequestOptions {
   readonly timeline?: RequestTimeline | undefined;
   /** If set, reads the record stored under this exact key, even if the key's value has moved into a key group. */
   readonly isRawRecord?: true;
+  /** Set for a read that is part of a command that admission control has admitted as a whole. */
+  readonly isAdmitted?: true;
+  /** A snapshot of several records is refused once the values that it has read exceed this size in total. */
+  readonly readBytesMax?: number | undefined;
   /** Asks for the `moment` of a read's outcome. */
   readonly needsMoment?: true;
   /** Lets a snapshot of keys that keep changing miss the order between separate writes. It still shows no transaction in part. */
@@ -146,6 +150,8 @@ export type ReadOutcome =
       readonly answered: number;
       readonly required: number;
       readonly message: string;
+      /** True if the read ran out of time, so that it may succeed if it is repeated. */
+      readonly isTimeout?: boolean;
     };
 
 /** The newest version that a read found, even if it is a tombstone or has expired. */

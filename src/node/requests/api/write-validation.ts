@@ -2,6 +2,7 @@
 
 import type { NodeId } from '../../../core/config.ts';
 import { errorCodeOf, errorMessageOf, type ErrorCode } from '../../../core/errors.ts';
+import { limits } from '../../../core/limits.ts';
 import type { KeyBytes } from '../../../core/record/key-bytes.ts';
 import type { Home } from '../../../core/cluster/home-regions.ts';
 import { checkOptionalFields } from '../../../core/record/record-fields.ts';
@@ -9,10 +10,18 @@ import { isLedgerKey } from '../../../core/transactions/ledger.ts';
 import { formatSize } from '../../../core/text/format-size.ts';
 import type { Mutation } from './update-request.ts';
 
+const { keyBytesMax } = limits;
+
 /** The reason why a request was refused. A refused request has no effect. */
 export interface Refusal {
   readonly code: ErrorCode;
   readonly message: string;
+}
+
+export function validateKeyLength({ keyLength }: Pick<KeyBytes, 'keyLength'>): Refusal | undefined {
+  if (keyLength === 0) return { code: 'MISSING_KEY', message: 'missing key' };
+  if (keyLength <= keyBytesMax) return undefined;
+  return { code: 'KEY_TOO_LARGE', message: `the key exceeds the limit of ${keyBytesMax} bytes` };
 }
 
 /** Returns a refusal if the key is reserved for internal use, and undefined otherwise. */

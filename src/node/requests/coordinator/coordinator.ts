@@ -4,6 +4,8 @@
  * Each request first passes admission control (admission-gate.ts), and its timeout includes the wait there. Queued requests that are
  * admitted in the same event-loop tick start together. A write with a strict quorum then asks for its key's timestamp
  * (timestamp-query.ts). request-sender.ts sends the requests to the replicas.
+ *
+ * A command on several records is admitted once, as a whole: first by its size (work-limiter.ts), and then as one request.
  */
 
 import type { NodeId } from '../../../core/config.ts';
@@ -23,9 +25,11 @@ import { coordinateScan, type LocalResponder } from './coordinate-scan.ts';
 import { withSpan, type NodeContext } from '../../node-context.ts';
 import type { WriteListener } from '../../pubsub/key-notifications.ts';
 import { LargeWriteLimiter } from '../admission/large-write-limiter.ts';
+import { WorkLimiter, type Work, type WorkPermit, type WorkRefusal } from '../admission/work-limiter.ts';
 import { RequestDurations } from './request-durations.ts';
 import type {
   ReadOutcome,
+  RequestOptions,
   ScanFailure,
   ScanOutcome,
   ScanRequest,
@@ -38,6 +42,7 @@ import { TimestampQueue, type SendHeldWrites } from './timestamp-queue.ts';
 import { StallDetector } from '../admission/stall-detector.ts';
 import {
   clientGoneRefusal,
+  validateKeyLength,
   validateNotReserved,
   validateValue,
   type Refusal,
@@ -46,12 +51,13 @@ import { recordDrop, type WaitingClient } from '../admission/departed-clients.ts
 
 /** Reads of values above this size are excluded from latency sampling, because they are slow regardless of the load. */
 const sampledValueBytesMax = limits.sampledReplyBytesMax;
-const { keyBytesMax } = limits;
 
 /** The fraction of its timeout that a request may spend waiting for admission. */
 const admissionWaitFraction = 0.5;
 
 type Access = 'read' | 'write';
+
+type WaitingCommand = Pick<RequestOptions, 'client' | 'timeline' | 'timeoutMs'>;
 
 interface QueuedRequest<Request> {
   readonly request: Request;
@@ -120,6 +126,8 @@ type ScanStep<Outcome> = (
 export class Coordinator implements ClientRequests {
   /** Admission control for all client requests. */
   readonly gate: AdmissionGate;
+  /** Reads have budgets of their own, because a read may need a Paxos round while it holds its permit. */
+  readonly workLimiters: Readonly<Record<Access, WorkLimiter>>;
   readonly stallDetector: StallDetector;
   readonly durations = new RequestDurations();
   #nodeContext: NodeContext;
@@ -143,6 +151,10 @@ export class Coordinator implements ClientRequests {
     this.#groupRequests = groupRequests;
     this.#writeListener = writeListener;
     this.gate = new AdmissionGate(nodeContext);
+    this.workLimiters = {
+      read: new WorkLimiter(nodeContext, 'read'),
+      write: new WorkLimiter(nodeContext, 'write'),
+    };
     this.stallDetector = new StallDetector(nodeContext);
     this.#timestampQueue = new TimestampQueue(nodeContext, this.stallDetector);
     this.#largeWriteLimiter = new LargeWriteLimiter(nodeContext);
@@ -153,7 +165,8 @@ export class Coordinator implements ClientRequests {
 
   /** The number of client requests that have not been answered yet. */
   get inFlight(): number {
-    return this.gate.inFlight + this.gate.queueLength + this.#largeWriteLimiter.queueLength;
+    const queues = [this.gate, this.#largeWriteLimiter, ...Object.values(this.workLimiters)];
+    return queues.reduce((count, { queueLength }) => count + queueLength, this.gate.inFlight);
   }
 
   get(reads: readonly ReadRequest[]): void {
@@ -196,6 +209,50 @@ export class Coordinator implements ClientRequests {
       : this.#waitToEnter(client, access, waitMsMax);
   }
 
+  /**
+   * Waits until there is room for a command on several records. Returns a promise only if the command has to wait. The command must then
+   * `enter`, and release its permit when it ends.
+   */
+  admitWork(work: Work, access: Access, command: WaitingCommand): MaybePromise<WorkPermit | Refusal> {
+    if (this.#isStopping) return this.#refusals.stopping;
+    const { client, timeline, timeoutMs = Infinity } = command;
+    const waitMsMax = Math.min(replicaLimits.workWaitMsMax, admissionWaitFraction * timeoutMs);
+    const toResult = (admission: WorkPermit | WorkRefusal): WorkPermit | Refusal =>
+      typeof admission === 'string' ? this.#onNotAdmitted(client, access, admission) : admission;
+    const admission = this.workLimiters[access].acquire(work, { client, waitMsMax });
+    if (!(admission instanceof Promise)) return toResult(admission);
+    (timeline ?? client?.timeline)?.enter('overload');
+    return admission.then(toResult);
+  }
+
+  /** Admits a read of several records, and runs it. The reads that it sends must have the option `isAdmitted`. */
+  async runWideRead<Result>(
+    work: Work,
+    command: WaitingCommand,
+    read: () => Promise<Result>,
+  ): Promise<Result | Extract<ReadOutcome, { readonly kind: 'unavailable' }>> {
+    const { config } = this.#nodeContext;
+    const { client, timeline = client?.timeline, timeoutMs = config.timing.requestTimeoutMs } = command;
+    const toOutcome = (refusal: Refusal) =>
+      ({ kind: 'unavailable', answered: 0, required: config.quorum.r, ...refusal }) as const;
+    let permit = this.admitWork(work, 'read', command);
+    const hasWaited = permit instanceof Promise;
+    if (permit instanceof Promise) permit = await permit;
+    if ('code' in permit) return toOutcome(permit);
+    try {
+      let refusal = this.enter(client, 'read', admissionWaitFraction * timeoutMs);
+      if (hasWaited || refusal instanceof Promise) {
+        timeline?.enter('overload');
+        refusal = await refusal;
+        timeline?.enter('replicas');
+      }
+      if (refusal !== undefined) return toOutcome(refusal);
+      return await read().finally(() => this.gate.leave(notSampled, false));
+    } finally {
+      this.workLimiters.read.release(permit);
+    }
+  }
+
   async #waitToEnter(
     client: WaitingClient | undefined,
     access: Access,
@@ -207,7 +264,11 @@ export class Coordinator implements ClientRequests {
       : await this.#checkAfterStall(client, access);
   }
 
-  #onNotAdmitted(client: WaitingClient | undefined, access: Access, reason: RefusalReason): Refusal {
+  #onNotAdmitted(
+    client: WaitingClient | undefined,
+    access: Access,
+    reason: RefusalReason | WorkRefusal,
+  ): Refusal {
     if (reason === 'client-gone' && access === 'write')
       recordDrop(this.#nodeContext.observer, client, 'overload');
     return this.#refusalFor(reason);
@@ -301,6 +362,7 @@ export class Coordinator implements ClientRequests {
     this.#sender.stop();
     this.#timestampQueries.stop();
     this.#largeWriteLimiter.stop();
+    for (const limiter of Object.values(this.workLimiters)) limiter.stop();
     this.gate.stop();
   }
 
@@ -308,7 +370,7 @@ export class Coordinator implements ClientRequests {
   #admitRead(read: ReadRequest): boolean {
     const r = read.options?.r ?? this.#nodeContext.config.quorum.r;
     const problem = this.validate(read, r, 'r');
-    if (problem === undefined && this.gate.tryEnter()) return true;
+    if (problem === undefined && (read.options?.isAdmitted === true || this.gate.tryEnter())) return true;
     const refuse = (reason: Refusal): void =>
       read.onOutcome({ kind: 'unavailable', answered: 0, required: r, ...reason });
     if (problem === undefined) this.#waitForAdmission(this.#readQueue, { request: read, refuse, quorum: r });
@@ -358,17 +420,15 @@ export class Coordinator implements ClientRequests {
   ): Refusal | undefined {
     const { n } = this.#nodeContext.config.quorum;
     if (this.#isStopping) return this.#refusals.stopping;
-    if (request.keyLength === 0) return { code: 'MISSING_KEY', message: 'missing key' };
-    if (request.keyLength > keyBytesMax) {
-      return { code: 'KEY_TOO_LARGE', message: `the key exceeds the limit of ${keyBytesMax} bytes` };
-    }
+    const keyProblem = validateKeyLength(request);
+    if (keyProblem !== undefined) return keyProblem;
     if (!Number.isInteger(quorum) || quorum < 1 || quorum > n) {
       return { code: 'BAD_REQUEST', message: `${quorumName} must be a whole number from 1 to ${n}` };
     }
     return this.#isQuorumUnreachable(quorum) ? this.#noPeersRefusal : undefined;
   }
 
-  #refusalFor(reason: RefusalReason): Refusal {
+  #refusalFor(reason: RefusalReason | WorkRefusal): Refusal {
     return reason === 'no-peers' ? this.#noPeersRefusal : this.#refusals[reason];
   }
 
@@ -494,13 +554,14 @@ export class Coordinator implements ClientRequests {
     const startedAtMs = this.gate.startSample();
     const { clock } = this.#nodeContext;
     return (request, outcome) => {
+      const hasSlot = request.options?.isAdmitted !== true;
       if (outcome === undefined) {
-        this.gate.leave(notSampled, false);
+        if (hasSlot) this.gate.leave(notSampled, false);
         return;
       }
       if (startedAtMs !== notSampled)
         selectHistogram(outcome).add(clock.monotonicNow() - startedAtMs + waitedMs);
-      this.gate.leave(startedAtMs, reflectsLoad(outcome));
+      if (hasSlot) this.gate.leave(startedAtMs, reflectsLoad(outcome));
       request.onOutcome(outcome);
     };
   }
@@ -509,7 +570,7 @@ export class Coordinator implements ClientRequests {
 /** The errors that admission control returns to clients, by refusal reason. */
 function createAdmissionRefusals(
   nodeId: NodeId,
-): Readonly<Record<Exclude<RefusalReason, 'no-peers'>, Refusal>> {
+): Readonly<Record<Exclude<RefusalReason, 'no-peers'> | WorkRefusal, Refusal>> {
   const advice = 'Try another node, or retry later with backoff';
   return {
     'too-late': {
@@ -519,6 +580,10 @@ function createAdmissionRefusals(
     full: {
       code: 'OVERLOADED',
       message: `${nodeId} is overloaded: its queue is full (${replicaLimits.admissionQueueMax} requests), so the request was not executed. ${advice}`,
+    },
+    'too-much-work': {
+      code: 'OVERLOADED',
+      message: `${nodeId} is overloaded with commands on many keys or large values, so this one was not executed. ${advice}`,
     },
     switching: {
       code: 'NOT_READY',

@@ -60,6 +60,8 @@ export async function reconcileRead(
   const { clock, config, consensus, nodeClock } = nodeContext;
   let round: Promise<'settled' | 'failed'> | undefined;
   let rereadAfterMs = config.timing.hedgeAfterMs;
+  /** The number of replicas that answered an attempt which a promise then blocked. */
+  let answeredBefore = 0;
   for (;;) {
     const attempt = new ReconciledRead(nodeContext, readRepair, request);
     const outcome = await attempt.run();
@@ -72,7 +74,12 @@ export async function reconcileRead(
       await sleep(clock, purgedRetryMs);
       continue;
     }
-    if (outcome !== 'run paxos') return outcome;
+    if (outcome !== 'run paxos') {
+      // A later attempt has only the rest of the timeout, so its missing replies say nothing about the replicas.
+      const isCutShort = answeredBefore > 0 && outcome.kind === 'unavailable' && outcome.isTimeout === true;
+      return isCutShort ? createUndecidedOutcome(answeredBefore, request, true) : outcome;
+    }
+    answeredBefore = attempt.answeredCount;
     // A Paxos promise blocks the write-back. Run a Paxos round that rewrites the value, which decides the winning version. Then read again
     // (P5).
     const remainingMs = request.deadlineMs - clock.monotonicNow();
@@ -83,16 +90,27 @@ export async function reconcileRead(
     if (result === undefined) rereadAfterMs *= 2;
     else round = undefined;
     if (result === 'failed') {
-      const failure = createUnavailableOutcome({
-        answered: 0,
-        required: request.r,
-        timeoutMs: request.timeoutMs,
-      });
+      // A timer may fire up to a millisecond early.
+      const failure = createUndecidedOutcome(
+        answeredBefore,
+        request,
+        request.deadlineMs - clock.monotonicNow() < 1,
+      );
       if (!nodeClock.isAwaitingBound) return failure;
       const { message } = createClockAheadRefusal(config.id, nodeClock.boundWaitReason);
       return { ...failure, message: `this read needs a Paxos round, but ${message}` };
     }
   }
+}
+
+/** The outcome of a read whose replicas have answered, but whose Paxos round has failed. */
+function createUndecidedOutcome(
+  answered: number,
+  { r: required }: ReconcileRequest,
+  isTimeout: boolean,
+): Extract<ReadOutcome, { kind: 'unavailable' }> {
+  const message = `${answered} replicas answered the read, but a concurrent update of the key could not be decided${isTimeout ? ' in time' : ''}. Try again later.`;
+  return { kind: 'unavailable', code: 'QUORUM_NOT_MET', answered, required, message, isTimeout };
 }
 
 class ReconciledRead {
@@ -136,6 +154,10 @@ class ReconciledRead {
         this.#wake();
       },
     });
+  }
+
+  get answeredCount(): number {
+    return this.#tally.authoritativeCount;
   }
 
   /** Resolves to the read's outcome, or to what must happen before it is read again. */
@@ -360,6 +382,7 @@ export function createUnavailableOutcome(options: {
     answered,
     required,
     message: `${detail}. Try again when more nodes are up.`,
+    isTimeout: timeoutMs !== undefined,
   };
 }
 
