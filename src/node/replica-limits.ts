@@ -175,8 +175,8 @@ export const replicaLimits = {
    */
   silentPeerTimeoutMs: 20,
   /**
-   * How long a node waits for a lease. This is long enough for two other nodes to hold the lease first. If it is exceeded, the replica that
-   * grants the lease must be unresponsive.
+   * How long a node waits for the reply to a lease request. The replica that grants the lease answers much sooner even if the lease is
+   * taken, so it must be unresponsive.
    */
   leaseWaitMsMax: 600,
   /** A queued update's timeout is extended while the updates ahead of it make progress. This is the maximum extension. */
@@ -206,8 +206,8 @@ export const replicaLimits = {
   recordsPerBatch: 1_000,
   /** The time that each record adds to a round, on a busy machine. Advisory time limits grow by this much, so that wide rounds can finish. */
   roundMsPerRecord: 0.3,
-  /** The maximum number of leases that one batch takes. They are acquired one by one, and the first must not expire meanwhile. */
-  leasesPerBatch: 64,
+  /** A lease also lasts for this many round trips: two for the other leases, and up to six for a transaction that meets intents. */
+  leaseRoundTrips: 8,
   /** How often a batch reruns updates that have discovered keys before it releases its leases. Other nodes wait meanwhile. */
   rerunsPerLease: 4,
   /** A committed intent is resolved after one to two such periods, in which a busy client usually writes the key again. */

@@ -228,16 +228,23 @@ export class RequestHandler {
         return this.#put(from, request, ageMs);
       case 'claim':
         return replica.prepare(request.run, { ageMsMax: request.timeoutMs + ageMs });
-      case 'take-turn':
+      case 'take-lease':
+        return leases.acquire(from.id, request).then((result) => ({ kind: 'lease', result }));
+      case 'end-lease':
+        leases.release(from.id, request.id);
+        return { kind: 'lease', result: 'granted' };
+      case 'take-turn': {
+        const id = request.key.token.low;
         return leases
-          .acquire(request.key, from.id)
+          .acquire(from.id, { id, keyHashes: [id], mayWait: true, extraMs: 0 })
           .then((result) =>
-            result === 'retry'
+            result === 'taken' || result === 'extended'
               ? createRefusal('OVERLOADED', 'another node holds the lease on this key; try again')
               : { kind: 'turn', isContended: result === 'granted-after-wait' },
           );
+      }
       case 'end-turn':
-        leases.release(request.key, from.id);
+        leases.release(from.id, request.key.token.low);
         return { kind: 'turn', isContended: false };
       case 'get':
         return mapToReply(replica.reads.recordsForPeer(request.keys, request), (stored) => ({

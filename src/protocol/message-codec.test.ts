@@ -15,7 +15,7 @@ import { murmur3 } from '../core/ring/partitioner.ts';
 import { arrivalPaths } from './key-trace-messages.ts';
 import { decodeMessage, encodeReply, encodeRequest } from './message-codec.ts';
 import type { MessageHeader } from './message-frame.ts';
-import type { Reply, Request } from './messages.ts';
+import { leaseResults, type Reply, type Request } from './messages.ts';
 import { largeReplyTail, largeTail } from './request-codec.ts';
 
 const uint32 = fc.integer({ min: 0, max: 0xffff_ffff });
@@ -257,6 +257,15 @@ const requests: fc.Arbitrary<Request> = fc.oneof(
   }),
   fc.record({ kind: fc.constant('floor-report' as const), timeoutMs: timeouts }),
   fc.record({
+    kind: fc.constant('take-lease' as const),
+    timeoutMs: timeouts,
+    id: fc.nat(),
+    mayWait: fc.boolean(),
+    extraMs: timeouts,
+    keyHashes: fc.array(fc.nat(2 ** 32 - 1)),
+  }),
+  fc.record({ kind: fc.constant('end-lease' as const), id: fc.nat() }),
+  fc.record({
     kind: fc.constant('raise-floors' as const),
     timeoutMs: timeouts,
     floors: fc.array(fc.record({ partition: uint32, floorMs: wallTimes }), { maxLength: 50 }),
@@ -371,6 +380,7 @@ const statuses = fc
 const replies: fc.Arbitrary<Reply> = fc.oneof(
   stored,
   got,
+  fc.record({ kind: fc.constant('lease' as const), result: fc.constantFrom(...leaseResults) }),
   signedWords(fingerprintWords).map((words): Reply => ({
     kind: 'fingerprints',
     fingerprints: new Fingerprints(words),

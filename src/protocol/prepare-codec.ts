@@ -13,9 +13,19 @@ import { limits } from '../core/limits.ts';
 import type { Partitioner } from '../core/ring/partitioner.ts';
 import { defineCodec, defineCodecs, timeoutMs, tokenKey } from './codec-table.ts';
 import { beginFrame, bodyReader, invalidFrame, type MessageHeader } from './message-frame.ts';
-import type { PromiseReply, PrepareRequest, RefusedRecord, LeaseRequest, LeaseReply } from './messages.ts';
+import {
+  leaseResults,
+  type PromiseReply,
+  type PrepareRequest,
+  type RefusedRecord,
+  type LeaseRequest,
+  type LeaseReply,
+  type EndLeaseRequest,
+  type KeyLeaseRequest,
+  type KeyLeaseReply,
+} from './messages.ts';
 import { largeReplyTail, readRecord, readRefusal, encodeRefusal } from './request-codec.ts';
-import { flag } from '../core/bytes/field-codecs.ts';
+import { flag, listOf, oneOf, uint32 } from '../core/bytes/field-codecs.ts';
 
 const kinds = { prepare: 5, promise: 133 } as const;
 
@@ -97,10 +107,20 @@ function decodePromise(bytes: Uint8Array, partitioner: Partitioner): PromiseRepl
 export const prepareCodec = defineCodec('claim', kinds.prepare, encodePrepare, decodePrepare);
 export const promiseCodec = defineCodec('claimed', kinds.promise, encodePromise, decodePromise);
 
-const leaseFields = { timeoutMs, key: tokenKey };
+const keyLeaseFields = { timeoutMs, key: tokenKey };
+/** A transaction has fewer keys, and this many fit in a frame of any size. */
+const leaseKeysMax = 16_000;
 
-export const leaseRequestCodecs = defineCodecs<LeaseRequest>({
-  'take-turn': [6, leaseFields],
-  'end-turn': [7, leaseFields],
+export const leaseRequestCodecs = defineCodecs<LeaseRequest | EndLeaseRequest | KeyLeaseRequest>({
+  'take-lease': [
+    62,
+    { timeoutMs, id: uint32, mayWait: flag, extraMs: uint32, keyHashes: listOf(uint32, leaseKeysMax) },
+  ],
+  'end-lease': [63, { id: uint32 }],
+  'take-turn': [6, keyLeaseFields],
+  'end-turn': [7, keyLeaseFields],
 });
-export const leaseReplyCodecs = defineCodecs<LeaseReply>({ turn: [135, { isContended: flag }] });
+export const leaseReplyCodecs = defineCodecs<LeaseReply | KeyLeaseReply>({
+  lease: [190, { result: oneOf(leaseResults) }],
+  turn: [135, { isContended: flag }],
+});

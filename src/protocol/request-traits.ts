@@ -25,6 +25,8 @@ const requestTraits = {
   'get-fingerprints': ['same-epoch', 'expires', 'short-read', 'own-region', 'joinable', 'inline'],
   'get-mixed':        ['same-epoch', 'expires', 'short-read', 'own-region', 'single',   'inline'],
   'get-pages':        ['same-epoch', 'expires', 'background', 'any-region', 'single',   'inline'],
+  'take-lease':       ['same-epoch', 'expires', 'background', 'own-region', 'single',   'inline'],
+  'end-lease':        ['same-epoch', 'kept',    'background', 'own-region', 'single',   'inline'],
   'take-turn':        ['same-epoch', 'expires', 'background', 'own-region', 'single',   'inline'],
   'end-turn':         ['same-epoch', 'kept',    'background', 'own-region', 'single',   'inline'],
   'partition-sums':   ['same-epoch', 'expires', 'background', 'any-region', 'single',   'inline'],

@@ -105,12 +105,12 @@ export const joinedKeyMutations: readonly Mutation[] = [
     tests: ['src/node/consensus/batch-rounds.test.ts'],
   },
   {
-    name: 'deferred-intents-exempt-contended-keys',
-    guarantee: 'the intent of a contended key is resolved at once',
-    file: 'src/node/consensus/atomic-updates.ts',
-    find: 'this.#leases.isContended(key) ||\n',
-    replace: '',
-    tests: joined,
+    name: 'contended-intents-take-no-turn',
+    guarantee: 'the intent of a contended key is left to the update that is in flight',
+    file: 'src/node/transactions/deferred-intents.ts',
+    find: 'this.#options.isContended(key) ? Infinity : intentDeferralMsMax',
+    replace: 'intentDeferralMsMax',
+    tests: ['src/node/transactions/deferred-intents.test.ts'],
   },
   {
     name: 'turns-end-with-joined-rounds',

@@ -157,8 +157,8 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'steps-take-turns',
     guarantee: 'nodes that want the same keys let each other finish',
     file: 'src/node/consensus/key-leases.ts',
-    find: 'recordKeys.filter(this.isContended)',
-    replace: 'recordKeys.slice(0, 0)',
+    find: 'this.#planLeases(recordKeys)',
+    replace: 'this.#planLeases([])',
     tests: [steps],
   },
   {

@@ -128,10 +128,10 @@ export class AtomicUpdates implements Consensus {
       deferredIntents: new DeferredIntents({
         clock: nodeContext.clock,
         isUrgent: (key) =>
-          this.#leases.isContended(key) ||
           this.#nodeContext.regionSender !== undefined ||
           !this.#nodeContext.replica.owns(key.token) ||
           options.keyWatch.isPolled(key.token),
+        isContended: this.#leases.isContended,
         isBusy: ({ name }) => this.#queues.has(name),
         rewrite: (keys) => this.#replaceIntents(keys.map(({ source }) => source)),
       }),
@@ -352,7 +352,7 @@ export class AtomicUpdates implements Consensus {
 
   /**
    * Resolves write intents by running one round that rewrites the keys' values unchanged. Returns true if an accept quorum holds each
-   * result. A rewrite of several keys gives up if one of them is contended.
+   * result.
    */
   async #replaceIntents(allKeys: readonly Uint8Array[]): Promise<boolean> {
     const { siblingKeys } = this.#nodeContext;
@@ -364,7 +364,6 @@ export class AtomicUpdates implements Consensus {
       keys,
       decide: decideNoChange,
       isRewrite: true,
-      yieldsToContention: true,
       client: undefined,
     };
     const outcome = await this.#propose(request, 'resolve intent');

@@ -23,12 +23,12 @@ interface ContendedQueues {
 function createContendedQueues({ mock }: TestContext): ContendedQueues {
   const clock = new ManualClock();
   const rounds = mock.method(Round.prototype, 'start', () => Promise.resolve()).mock;
-  const acquire = mock.fn(() => Promise.resolve());
+  const acquire = mock.fn(() => Promise.resolve([]));
   const options = {
     phases: () => ({
       nodeContext: { clock, nodeClock: { hasPeerReading: true }, hasPeerOfEarlierRelease: () => false },
     }),
-    leases: { isContended: () => true, markContended: () => undefined, acquire },
+    leases: { isContended: () => true, markContended: () => undefined, acquire, release: () => undefined },
   } as unknown as RoundOptions;
   const batches: Batch<PendingUpdate>[] = [];
   const queues = new KeyQueues<PendingUpdate>(clock, (batch) => {

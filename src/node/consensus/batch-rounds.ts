@@ -6,7 +6,7 @@ import { sleep } from '../../ports/clock.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { Batch } from './key-queues.ts';
-import type { HeldLeases } from './key-leases.ts';
+import type { Lease } from './key-leases.ts';
 import { collectRecordKeys, enterPhase, type NamedKey, type PendingUpdate } from './pending-update.ts';
 import { extraRoundMs } from './quorum-sizes.ts';
 import { Round } from './round.ts';
@@ -21,7 +21,7 @@ export class BatchRounds {
   readonly #batch: Batch<PendingUpdate>;
   readonly #options: RoundOptions;
   readonly #recordKeys: readonly NamedKey[];
-  #leases: HeldLeases | undefined;
+  #leases: readonly Lease[] | undefined;
   /** The monotonic time until which the lease may be used for further rounds; 0 if it may not. */
   #leaseUntilMs = 0;
   #rerunCount = 0;
@@ -61,7 +61,7 @@ export class BatchRounds {
     const { keyLeaseMsMax } = replicaLimits;
     const untilMs = this.#nowMs + extraRoundMs(this.#recordKeys.length) - keyLeaseMsMax / 2;
     while (this.#leases !== undefined && this.#nowMs < untilMs) {
-      for (const lease of this.#leases.values()) lease.extend();
+      this.#options.leases.extend(this.#leases);
       await sleep(clock, keyLeaseMsMax);
     }
   }
@@ -82,8 +82,10 @@ export class BatchRounds {
   }
 
   #startRound(): void {
-    if (isClockUnchecked(this.#options)) this.#onRoundEnd('failed');
-    else void new Round(this.#options, this.#batch).start((result) => this.#onRoundEnd(result));
+    if (isClockUnchecked(this.#options)) return this.#onRoundEnd('failed');
+    // The next holder's prepare takes as long as the commit, so it may start meanwhile.
+    const onLastWrite = this.#leases && (() => this.#releaseLeases());
+    void new Round(this.#options, this.#batch, onLastWrite).start((result) => this.#onRoundEnd(result));
   }
 
   #onRoundEnd(result: RoundResult): void {
@@ -99,8 +101,7 @@ export class BatchRounds {
       if (result === 'needs prepare' || this.#addQueuedUnderLease()) return this.#startRound();
     }
     if (this.#canRerunUnderLeases(result)) return this.#rerun();
-    if (this.#leases !== undefined) for (const lease of this.#leases.values()) lease.release();
-    this.#leases = undefined;
+    this.#releaseLeases();
     if (result === 'failed') void this.#backOffAndFinish();
     else this.#finish();
   }
@@ -164,14 +165,12 @@ export class BatchRounds {
     return hasLease && this.#batch.pending.length === 0 && this.#batch.addQueued();
   }
 
-  /**
-   * The update function is slow, so lock other nodes out of the batch's records. The first call acquires the leases. The second extends
-   * them, since an extended lease lasts longer than a new one.
-   */
+  /** The update function is slow, so lock other nodes out of the batch's records, for longer than a new lease would. */
   async #resumeWithLeases(): Promise<void> {
-    for (const key of this.#recordKeys) this.#options.leases.markContended(key);
-    await this.#acquireLeases();
-    await this.#acquireLeases();
+    const { leases } = this.#options;
+    for (const key of this.#recordKeys) leases.markContended(key);
+    if (this.#leases === undefined) await this.#acquireLeases();
+    leases.extend(this.#leases ?? []);
     this.#startRound();
   }
 
@@ -180,15 +179,28 @@ export class BatchRounds {
     const { leases, phases } = this.#options;
     enterPhase(batch.pending, 'contention');
     batch.onLeaseWait();
-    await leases.acquire(keys, (this.#leases ??= new Map()), () => batch.onSlow());
+    this.#leases = await leases.acquire(keys, (cause) =>
+      cause === 'extended' ? batch.onSlow() : this.#onRivalTurn(),
+    );
     const { config, isUp, silentMs } = phases().nodeContext;
     const isAnswering = (id: NodeId): boolean =>
       id === config.id || (isUp(id) && silentMs(id) < replicaLimits.keyLeaseMsMax);
     batch.onLeasesHeld(() => this.#hasQuorum(keys, isAnswering));
-    // The turns of other nodes are progress, like the rounds ahead in a queue. Without a quorum they are not, and the updates must time out.
-    // So must a script that keeps discovering keys.
-    if (!batch.isMultiRecord || batch.pending.some((update) => update.hasDiscoveredKeys)) return;
-    if (keys.some((key) => leases.hasWaitedFor(key)) && this.#hasQuorum(keys, isUp)) batch.onTurn();
+    if (batch.isMultiRecord && keys.some((key) => leases.hasWaitedFor(key))) this.#onRivalTurn();
+  }
+
+  /**
+   * The turns of other nodes are progress, like the rounds ahead in a queue. Without a quorum they are not, and the updates must time out.
+   * So must a script that keeps discovering keys.
+   */
+  #onRivalTurn(): void {
+    if (this.#batch.pending.some((update) => update.hasDiscoveredKeys)) return;
+    if (this.#hasQuorum(this.#recordKeys, this.#options.phases().nodeContext.isUp)) this.#batch.onTurn();
+  }
+
+  #releaseLeases(): void {
+    if (this.#leases !== undefined) this.#options.leases.release(this.#leases);
+    this.#leases = undefined;
   }
 
   async #backOffAndFinish(): Promise<void> {

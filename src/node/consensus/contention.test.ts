@@ -12,8 +12,6 @@ import {
   second,
   type SimHarness,
 } from '../../../test/support/node/sim-harness.ts';
-import type { NodeId } from '../../core/config.ts';
-import { keyToString, type KeyBytes } from '../../core/record/key-bytes.ts';
 import { ancestorsMax } from '../../core/record/history.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { ledgerKey } from '../../core/transactions/ledger.ts';
@@ -93,11 +91,11 @@ test('while a transaction waits for its leases, its node starts no other that co
     context.mock.method(
       LeaseKeeper.prototype,
       'acquire',
-      function (this: LeaseKeeper, key: KeyBytes, id: NodeId) {
-        const name = `${id} ${keyToString(key)}`;
+      function (this: LeaseKeeper, ...[id, request]: Parameters<LeaseKeeper['acquire']>) {
+        const name = `${id} ${request.keyHashes.join()}`;
         if (waiting.has(name)) duplicates.push(name);
         waiting.add(name);
-        return acquire.call(this, key, id).finally(() => waiting.delete(name));
+        return acquire.call(this, id, request).finally(() => waiting.delete(name));
       },
     );
     // Rounds are as slow as on nodes that have just started, so the turns of two other nodes outlast a lease.

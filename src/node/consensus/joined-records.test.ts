@@ -122,21 +122,6 @@ test('a timeout on contended keys names the quorum if none is answering', () =>
     assert.match(JSON.stringify(await outcome), /timed out after \d+ ms without a quorum/);
   }));
 
-test('the intents of contended keys are not deferred', () =>
-  withSimCluster({}, async (harness) => {
-    const isDeferred = async (): Promise<boolean | undefined> => {
-      await run(harness.node(1), addJob);
-      await harness.world.sleep(((replicaLimits.intentDeferralMs - 1) * second) / 1_000);
-      const { store } = harness.machine(1);
-      return (await store?.get(bytes('id'), store.partitioner.tokenOf(bytes('id'))))?.isIntent;
-    };
-    assert.equal(await isDeferred(), true);
-    await contend(harness);
-    // Until the other nodes have resolved their own intents, they might replace this one too.
-    await harness.world.sleep(second / 3);
-    assert.equal(await isDeferred(), false);
-  }));
-
 test('scripts that keep using its keys undeclared do not starve a waiting transaction', () =>
   withSimCluster({}, async ({ node, world }) => {
     let scriptCount = 0;

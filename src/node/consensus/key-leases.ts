@@ -5,29 +5,46 @@
  *
  * A suspect replica is passed over only if a majority of the replicas is responsive.
  *
- * A lease belongs to a node, not to a batch. So a batch keeps its node's queues locked for up to 1 s while it waits for its leases, and for
- * up to 1 s more while a quorum answers. Both periods end early if a client's update of a single key is waiting in one of those queues.
+ * A batch sends one request to each keeper, for all its records there. It asks all keepers at once, and so needs one round trip if no lease
+ * is taken. It waits for only one keeper at a time, in the order of their ids, and holds no lease of a later keeper meanwhile. So batches
+ * cannot deadlock, and each keeper serves them in order of arrival.
  */
 
+import { featureLevels } from '../../core/cluster/cluster-level.ts';
 import type { NodeId } from '../../core/config.ts';
 import type { ReplicaSet } from '../../core/ring/quorum.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { sleep } from '../../ports/clock.ts';
+import type { LeaseResult, Request } from '../../protocol/messages.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
 import { ContendedRecords } from './contended-records.ts';
-import type { LeaseResult } from './lease-keeper.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import type { NamedKey } from './pending-update.ts';
 
-/** The leases that this node holds, by record name. Neither method waits for the keeper. */
-export type HeldLeases = Map<string, { readonly keeperId: NodeId; extend(): void; release(): void }>;
+/** A lease that this node holds or awaits at one keeper. */
+export interface Lease {
+  readonly keeperId: NodeId;
+  readonly keys: readonly NamedKey[];
+  readonly id: number;
+  /** See `LeaseRequest`. */
+  readonly extraMs: number;
+  /** compat(0.12.0): below level 8, a lease has only one key. This is that key. */
+  readonly soleKey?: NamedKey;
+}
+
+/** Called about twice per lease term while a batch waits. `extended` means that the holder's update is slow. */
+type OnWait = (cause: 'taken' | 'extended') => void;
+
+/** compat(0.12.0): the maximum number of leases of single keys. They are acquired one by one, and the first must not expire meanwhile. */
+const soleKeyLeasesMax = 64;
 
 export class KeyLeases {
   readonly #getNodeContext: () => NodeContext;
   readonly #replicaSetOf: (token: Token) => ReplicaSet;
   readonly #contended: ContendedRecords;
   readonly #awaited: ContendedRecords;
+  #lastId = 0;
 
   constructor(nodeContext: () => NodeContext, replicaSetOf: (token: Token) => ReplicaSet) {
     this.#getNodeContext = nodeContext;
@@ -48,39 +65,85 @@ export class KeyLeases {
   }
 
   /**
-   * Acquires or extends the lease on the first contended records. `recordKeys` must be sorted by name, to prevent deadlocks between nodes.
-   * `onExtended` is called whenever this node has to keep waiting because another node has extended its lease.
+   * Acquires leases on these records, which are sorted by name. A rival on any of them would abort the round, even if this node has not met
+   * it yet. The caller must `release` the leases.
    */
-  async acquire(
-    recordKeys: readonly NamedKey[],
-    heldLeases: HeldLeases,
-    onExtended: () => void,
-  ): Promise<void> {
-    for (const key of recordKeys.filter(this.isContended).slice(0, replicaLimits.leasesPerBatch)) {
-      const nodeContext = this.#getNodeContext();
-      const { rpc, config } = nodeContext;
-      const { replicaIds } = this.#replicaSetOf(key.token);
-      const keeperId = chooseKeeper(nodeContext, replicaIds);
-      if (keeperId === undefined) continue;
-      const held = heldLeases.get(key.name);
-      if (held !== undefined && held.keeperId !== keeperId) held.release();
-      const timeoutMs = Math.min(config.timing.requestTimeoutMs / 2, replicaLimits.leaseWaitMsMax);
-      let result: LeaseResult;
-      while ((result = await requestLease(nodeContext, { keeperId, key, timeoutMs })) === 'retry')
-        onExtended();
-      if (result === 'granted-after-wait') {
-        this.markContended(key);
-        this.#awaited.add(key);
-      }
-      heldLeases.set(key.name, {
-        keeperId,
-        extend: () => void requestLease(nodeContext, { keeperId, key, timeoutMs }),
-        release: () => {
-          if (keeperId === config.id) nodeContext.leases.release(key, config.id);
-          else rpc.call([keeperId], { kind: 'end-turn', timeoutMs, key }, timeoutMs, () => undefined);
-        },
-      });
+  async acquire(recordKeys: readonly NamedKey[], onWait: OnWait): Promise<readonly Lease[]> {
+    const leases = this.#planLeases(recordKeys);
+    // After a recent wait, asking all keepers would only disturb the node whose turn it is.
+    let shouldAskAll = !recordKeys.some((key) => this.hasWaitedFor(key));
+    for (let heldCount = 0; ; heldCount++, shouldAskAll = true) {
+      if (shouldAskAll) heldCount += await this.#acquireFree(leases.slice(heldCount));
+      const next = leases[heldCount];
+      if (next === undefined) return leases;
+      for (let result; (result = await this.#request(next, 'may wait')) !== 'granted'; onWait(result))
+        this.extend(leases.slice(0, heldCount));
     }
+  }
+
+  /** Makes the leases last for several terms from now. It does not wait for the keepers. */
+  extend(leases: readonly Lease[]): void {
+    for (const lease of leases) void this.#request(lease, 'at once');
+  }
+
+  release(leases: readonly Lease[]): void {
+    const { rpc, config, leases: localKeeper } = this.#getNodeContext();
+    const timeoutMs = computeTimeoutMs(config);
+    for (const { keeperId, id, soleKey: key } of leases) {
+      const request: Request =
+        key === undefined ? { kind: 'end-lease', id } : { kind: 'end-turn', timeoutMs, key };
+      if (keeperId === config.id) localKeeper.release(config.id, id);
+      else rpc.call([keeperId], request, timeoutMs, () => undefined);
+    }
+  }
+
+  /** Returns the leases in the order in which every node waits for them. */
+  #planLeases(keys: readonly NamedKey[]): readonly Lease[] {
+    const nodeContext = this.#getNodeContext();
+    const keeperOf = ({ token }: NamedKey): NodeId | undefined =>
+      chooseKeeper(nodeContext, this.#replicaSetOf(token).replicaIds);
+    const extraMs =
+      keys[0] === undefined ? 0 : computeExtraMs(nodeContext, this.#replicaSetOf(keys[0].token));
+    if (nodeContext.placement.level < featureLevels.jointLeases) {
+      return keys
+        .filter(this.isContended)
+        .slice(0, soleKeyLeasesMax)
+        .flatMap((soleKey) => {
+          const keeperId = keeperOf(soleKey);
+          return keeperId === undefined
+            ? []
+            : { keeperId, keys: [soleKey], id: soleKey.token.low, extraMs: 0, soleKey };
+        });
+    }
+    const id = (this.#lastId = (this.#lastId + 1) >>> 0);
+    return [...Map.groupBy(keys, keeperOf)]
+      .flatMap(([keeperId, keptKeys]) =>
+        keeperId === undefined ? [] : { keeperId, keys: keptKeys, id, extraMs },
+      )
+      .toSorted((left, right) => (left.keeperId < right.keeperId ? -1 : 1));
+  }
+
+  /** Asks all keepers at once, and keeps the leases before the first that is taken. Resolves to their number. */
+  async #acquireFree(leases: readonly Lease[]): Promise<number> {
+    if (leases.length < 2 || leases[0]?.soleKey !== undefined) return 0;
+    const results = await Promise.all(leases.map((lease) => this.#request(lease, 'at once')));
+    const takenIndex = results.findIndex((result) => result !== 'granted');
+    if (takenIndex < 0) return leases.length;
+    this.release(leases.filter((_, index) => index > takenIndex && results[index] === 'granted'));
+    return takenIndex;
+  }
+
+  async #request(
+    lease: Lease,
+    mode: 'may wait' | 'at once',
+  ): Promise<Exclude<LeaseResult, 'granted-after-wait'>> {
+    const result = await requestLease(this.#getNodeContext(), lease, mode);
+    if (result !== 'granted-after-wait') return result;
+    for (const key of lease.keys) {
+      this.markContended(key);
+      this.#awaited.add(key);
+    }
+    return 'granted';
   }
 }
 
@@ -106,20 +169,43 @@ export function chooseKeeper(
   return candidates.find((replicaId) => (leases.skippedKeepers.get(replicaId) ?? 0) <= nowMs);
 }
 
+/** Between distant nodes, a round takes longer than a lease term. */
+function computeExtraMs({ suspicion, config }: NodeContext, { replicaIds }: ReplicaSet): number {
+  const latenciesMs = replicaIds.map((id) => (suspicion.isSuspect(id) ? 0 : (suspicion.latencyMs(id) ?? 0)));
+  const extraMs = replicaLimits.leaseRoundTrips * Math.max(0, ...latenciesMs);
+  return Math.ceil(Math.min(extraMs, config.timing.requestTimeoutMs / 2));
+}
+
+function computeTimeoutMs({ timing }: NodeContext['config']): number {
+  return Math.min(timing.requestTimeoutMs / 2, replicaLimits.leaseWaitMsMax);
+}
+
 async function requestLease(
   nodeContext: NodeContext,
-  {
-    keeperId,
-    key,
-    timeoutMs,
-  }: { readonly keeperId: NodeId; readonly key: NamedKey; readonly timeoutMs: number },
+  { keeperId, keys, id, extraMs, soleKey: key }: Lease,
+  mode: 'may wait' | 'at once',
 ): Promise<LeaseResult> {
   const { rpc, config, leases, clock } = nodeContext;
-  if (keeperId === config.id) return await leases.acquire(key, config.id);
-  const call = rpc.callOne(keeperId, { kind: 'take-turn', timeoutMs, key }, timeoutMs);
+  const timeoutMs = computeTimeoutMs(config);
+  const keyHashes = keys.map(({ token }) => token.low);
+  const request = {
+    kind: 'take-lease',
+    timeoutMs,
+    id,
+    mayWait: mode === 'may wait',
+    extraMs,
+    keyHashes,
+  } as const;
+  if (keeperId === config.id) return await leases.acquire(config.id, request);
+  const call = rpc.callOne(
+    keeperId,
+    key === undefined ? request : { kind: 'take-turn', timeoutMs, key },
+    timeoutMs,
+  );
   const result = await awaitReplyOrSilence(nodeContext, keeperId, call);
+  if (result.kind === 'lease') return result.result;
   if (result.kind === 'turn') return result.isContended ? 'granted-after-wait' : 'granted';
-  if (result.kind === 'refused' && result.code === 'OVERLOADED') return 'retry';
+  if (result.kind === 'refused' && result.code === 'OVERLOADED') return 'extended';
   // The keeper did not grant the lease. Skip it for `peerDownAfterMs`, by which time it has either recovered or been marked down. The
   // keeper is not skipped if the RPC was cancelled by a membership or settings change.
   if (!rpc.isStopped)

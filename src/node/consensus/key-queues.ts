@@ -377,9 +377,8 @@ export class Batch<Update extends QueuedUpdate> {
   }
 
   /**
-   * The queues stay locked for a few lease terms of this wait. A second batch would ask for the same leases, and the keeper cannot tell two
-   * batches of one node apart. It would send the waiting nodes to the back, and let both batches run and preempt each other. The limit keeps
-   * a slow holder of the leases from holding up this node's other updates.
+   * The queues stay locked for a few lease terms of this wait. A second batch would ask for the same leases, and take a turn of its own,
+   * whereas its updates can otherwise join this one. The limit keeps a slow holder of the leases from holding up this node's other updates.
    */
   onLeaseWait(): void {
     this.#isAwaitingLeases = true;

@@ -5,45 +5,45 @@
  * lease from the key's first live replica before it prepares. Leases are only an optimisation. Paxos alone keeps the key correct, even if a
  * lease is lost, granted twice or left unused.
  *
- * A lease holder whose update is slow extends its lease by requesting it again. The waiting nodes are then told to retry.
+ * A lease covers several keys. A request joins the queues of all its keys at once, and is granted when it is first in each. All queues
+ * thus have one order, so requests at one keeper can neither deadlock nor starve.
+ *
+ * A waiting request is answered after a while, which shows that this node is alive. It keeps its place if the node asks again. A holder
+ * whose update is slow extends its lease in the same way.
  */
 
 import type { NodeId } from '../../core/config.ts';
-import { keyToString, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
+import type { LeaseRequest, LeaseResult } from '../../protocol/messages.ts';
 import { replicaLimits } from '../replica-limits.ts';
-
-/** The result of a lease request. `retry` means that the node got no lease, and may ask again. */
-export type LeaseResult = 'granted' | 'granted-after-wait' | 'retry';
-
-interface Waiter {
-  readonly node: NodeId;
-  readonly resolve: (result: LeaseResult) => void;
-}
 
 /** An extended lease lasts this many times as long as a new lease. The holder renews the lease well before it expires. */
 const extensionFactor = 4;
-/**
- * While another node holds an extended lease, a request waits this long and then gets `retry`. That reply shows the requester that this node
- * is still alive.
- */
-const retryReplyMs = 100;
 
-interface KeyLease {
-  readonly holder: NodeId;
-  /** The nodes waiting for the lease, in order of arrival. */
-  readonly waiters: Waiter[];
-  readonly isExtended: boolean;
-  readonly cancelExpiry: CancelTimer;
+interface Lease {
+  readonly name: string;
+  readonly node: NodeId;
+  readonly keyHashes: readonly number[];
+  readonly extraMs: number;
+  /** The number of queues in which this lease is not first. It is granted at 0. */
+  blockedCount: number;
+  /** Whether it has been queued behind another node. */
+  hasWaited: boolean;
+  /** What the node has been told: nothing yet, that it holds the lease, or that it has extended the lease. */
+  state: 'waiting' | 'held' | 'extended';
+  /** Answers the node's open request. */
+  reply: ((result: LeaseResult) => void) | undefined;
+  cancelTimer: CancelTimer | undefined;
 }
 
 export class LeaseKeeper {
-  readonly #clock: Clock;
-  /** The current leases, by key. */
-  readonly #leases = new Map<string, KeyLease>();
-
   /** Peers that did not reply to this node's lease requests, mapped to the monotonic time until which they are skipped. */
   readonly skippedKeepers = new Map<NodeId, number>();
+  readonly #clock: Clock;
+  /** The leases that are held or awaited, by node and id. */
+  readonly #leases = new Map<string, Lease>();
+  /** The same leases by the hash of each key, in order of arrival. */
+  readonly #queues = new Map<number, Lease[]>();
   readonly #keyLeaseMsMax: number;
   readonly #silenceMsOf: (node: NodeId) => number;
 
@@ -58,69 +58,97 @@ export class LeaseKeeper {
     this.#keyLeaseMsMax = Math.min(replicaLimits.keyLeaseMsMax, requestTimeoutMs / 4);
   }
 
-  /** Requests the lease on `key` for `nodeId`. Resolves when the lease is granted, or with `retry` if the node should retry. */
-  acquire(key: KeyBytes, nodeId: NodeId): Promise<LeaseResult> {
-    const keyId = keyToString(key);
-    const lease = this.#leases.get(keyId);
-    if (lease === undefined) {
-      this.#grant(keyId, nodeId, []);
-      return Promise.resolve('granted');
-    }
-    if (lease.holder === nodeId) {
-      lease.cancelExpiry();
-      for (const { resolve } of lease.waiters.splice(0)) resolve('retry');
-      this.#grant(keyId, nodeId, lease.waiters, 'extended');
-      return Promise.resolve('granted');
-    }
+  /** Requests or extends a lease. Resolves when it is granted, or after half a lease term. */
+  acquire(node: NodeId, request: Omit<LeaseRequest, 'kind' | 'timeoutMs'>): Promise<LeaseResult> {
+    const known = this.#leases.get(nameOf(node, request.id));
+    if (known === undefined && !request.mayWait && request.keyHashes.some((hash) => this.#queues.has(hash)))
+      return Promise.resolve('taken');
+    const lease = known ?? this.#enqueue(node, request);
     return new Promise((resolve) => {
-      const waiter = { node: nodeId, resolve };
-      lease.waiters.push(waiter);
-      if (!lease.isExtended) return;
-      this.#clock.startTimer(retryReplyMs, () => {
-        const index = lease.waiters.indexOf(waiter);
-        if (index >= 0) lease.waiters.splice(index, 1);
-        resolve('retry');
-      });
+      lease.reply?.('taken');
+      lease.reply = resolve;
+      if (lease.blockedCount === 0) this.#grant(lease);
+      else this.#setTimer(lease, this.#keyLeaseMsMax / 2, () => this.#askToWait(lease));
     });
   }
 
-  /**
-   * Releases the lease if `nodeId` still holds it. If `nodeId` is only waiting for the lease, its request resolves with `retry`. In that case
-   * the node has either continued without the lease, or will request it again for another transaction.
-   */
-  release(key: KeyBytes, nodeId: NodeId): void {
-    const keyId = keyToString(key);
-    const lease = this.#leases.get(keyId);
-    if (lease?.holder === nodeId) return this.#grantNext(keyId);
-    const index = lease?.waiters.findIndex((waiter) => waiter.node === nodeId) ?? -1;
-    if (index >= 0) lease?.waiters.splice(index, 1)[0]?.resolve('retry');
+  /** Ends a lease, whether it is held or awaited. */
+  release(node: NodeId, id: number): void {
+    const lease = this.#leases.get(nameOf(node, id));
+    if (lease !== undefined) this.#remove(lease);
   }
 
-  /** Releases the leases of a node that is down. */
-  onDown(nodeId: NodeId): void {
-    for (const [keyId, lease] of [...this.#leases]) if (lease.holder === nodeId) this.#grantNext(keyId);
+  /** Ends the leases of a node that is down. */
+  onDown(node: NodeId): void {
+    for (const lease of this.#leases.values()) if (lease.node === node) this.#remove(lease);
   }
 
-  #grantNext(keyId: string): void {
-    const lease = this.#leases.get(keyId);
-    if (lease === undefined) return;
-    lease.cancelExpiry();
-    this.#leases.delete(keyId);
-    // Skip unresponsive nodes: such a node would hold the lease until it expires.
-    let next = lease.waiters.shift();
-    while (next !== undefined && this.#silenceMsOf(next.node) >= this.#keyLeaseMsMax) {
-      next.resolve('retry');
-      next = lease.waiters.shift();
+  #enqueue(node: NodeId, { id, keyHashes, extraMs }: Omit<LeaseRequest, 'kind' | 'timeoutMs'>): Lease {
+    const lease: Lease = {
+      name: nameOf(node, id),
+      node,
+      keyHashes: [...new Set(keyHashes)],
+      extraMs,
+      blockedCount: 0,
+      hasWaited: false,
+      state: 'waiting',
+      reply: undefined,
+      cancelTimer: undefined,
+    };
+    this.#leases.set(lease.name, lease);
+    for (const hash of lease.keyHashes) {
+      const queue = this.#queues.get(hash) ?? [];
+      this.#queues.set(hash, queue);
+      lease.hasWaited ||= queue.some((other) => other.node !== node);
+      if (queue.push(lease) > 1) lease.blockedCount++;
     }
-    if (next === undefined) return;
-    this.#grant(keyId, next.node, lease.waiters);
-    next.resolve('granted-after-wait');
+    return lease;
   }
 
-  #grant(keyId: string, holder: NodeId, waiters: Waiter[], extension?: 'extended'): void {
-    const isExtended = extension !== undefined;
-    const durationMs = isExtended ? extensionFactor * this.#keyLeaseMsMax : this.#keyLeaseMsMax;
-    const cancelExpiry = this.#clock.startTimer(durationMs, () => this.#grantNext(keyId));
-    this.#leases.set(keyId, { holder, waiters, isExtended, cancelExpiry });
+  /** Starts a term of the lease. If the node has no open request, it learns of the lease from its next one. */
+  #grant(lease: Lease): void {
+    const { reply, state } = lease;
+    const termCount = state === 'waiting' ? 1 : extensionFactor;
+    this.#setTimer(lease, termCount * this.#keyLeaseMsMax + lease.extraMs, () => this.#remove(lease));
+    if (reply === undefined) return;
+    lease.reply = undefined;
+    lease.state = state === 'waiting' ? 'held' : 'extended';
+    reply(lease.hasWaited && state === 'waiting' ? 'granted-after-wait' : 'granted');
   }
+
+  #askToWait(lease: Lease): void {
+    const isSlow = lease.keyHashes.some((hash) => this.#queues.get(hash)?.[0]?.state === 'extended');
+    lease.reply?.(isSlow ? 'extended' : 'taken');
+    lease.reply = undefined;
+    this.#setTimer(lease, this.#keyLeaseMsMax + lease.extraMs, () => this.#remove(lease));
+  }
+
+  #remove(lease: Lease): void {
+    lease.cancelTimer?.();
+    lease.reply?.('taken');
+    this.#leases.delete(lease.name);
+    const unblocked: Lease[] = [];
+    for (const hash of lease.keyHashes) {
+      const queue = this.#queues.get(hash) ?? [];
+      const wasFirst = queue[0] === lease;
+      queue.splice(queue.indexOf(lease), 1);
+      const [next] = queue;
+      if (next === undefined) this.#queues.delete(hash);
+      else if (wasFirst && --next.blockedCount === 0) unblocked.push(next);
+    }
+    for (const next of unblocked) {
+      // An unresponsive node would hold the lease until it expires.
+      if (this.#silenceMsOf(next.node) >= this.#keyLeaseMsMax + next.extraMs) this.#remove(next);
+      else this.#grant(next);
+    }
+  }
+
+  #setTimer(lease: Lease, delayMs: number, onDue: () => void): void {
+    lease.cancelTimer?.();
+    lease.cancelTimer = this.#clock.startTimer(delayMs, onDue);
+  }
+}
+
+function nameOf(node: NodeId, id: number): string {
+  return `${node} ${id}`;
 }

@@ -86,7 +86,7 @@ class ScriptedReplicas {
       random: new SimRandom(1),
       inFlightWrites: new InFlightWrites(),
       isUp: () => true,
-      suspicion: { hasHungDisk: () => false, isSuspect: () => false, rank: () => 0 },
+      suspicion: { hasHungDisk: () => false, isSuspect: () => false, rank: () => 0, latencyMs: () => 0 },
       hasPeerOfEarlierRelease: () => false,
       replica: {
         reads: {

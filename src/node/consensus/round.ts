@@ -60,6 +60,7 @@ const fullDisksRefusal = {
 export class Round {
   readonly #options: RoundOptions;
   readonly #batch: Batch<PendingUpdate>;
+  readonly #onLastWrite: (() => void) | undefined;
   readonly #phases: PaxosPhases;
   readonly #nodeContext: NodeContext;
   /** Serves all records of a round without a prepare phase, and the joined records of any round. */
@@ -68,8 +69,10 @@ export class Round {
   #joined: JoinedRecords | undefined;
   #areDisksFull = false;
 
-  constructor(options: RoundOptions, batch: Batch<PendingUpdate>) {
+  /** `onLastWrite` is called if the batch needs its records no longer, although its transaction has yet to commit. */
+  constructor(options: RoundOptions, batch: Batch<PendingUpdate>, onLastWrite?: () => void) {
     this.#options = options;
+    this.#onLastWrite = onLastWrite;
     this.#batch = batch;
     this.#phases = options.phases();
     this.#nodeContext = this.#phases.nodeContext;

@@ -13,14 +13,16 @@ const { intentDeferralMs, intentDeferralMsMax } = replicaLimits;
 const toKey = (name: string): NamedKey => toNamedKey(bytes(name), murmur3);
 const toDot = (wallMs: number): Dot => ({ wallMs, counter: 0, actor: 'n1.a' });
 
-/** The keys `urgent`, `busy` and `down` behave as they are named. */
+/** The keys `urgent`, `busy`, `contended` and `down` behave as they are named. */
 class Coordinator {
   readonly clock = new ManualClock();
   readonly rewrites: string[] = [];
+  readonly busyNames = new Set(['busy', 'contended']);
   readonly intents = new DeferredIntents({
     clock: this.clock,
     isUrgent: ({ name }) => name === 'urgent',
-    isBusy: ({ name }) => name === 'busy',
+    isContended: ({ name }) => name === 'contended',
+    isBusy: ({ name }) => this.busyNames.has(name),
     rewrite: (keys) => {
       this.rewrites.push(keys.map(({ name }) => name).join(' '));
       return Promise.resolve(keys.every(({ name }) => name !== 'down'));
@@ -45,6 +47,16 @@ test('intents are rewritten later and together, urgent ones at once, and those o
   node.advance(intentDeferralMsMax);
   assert.deepEqual(node.rewrites, ['urgent', 'a b', 'busy']);
   assert.deepEqual(await results, [true, true]);
+});
+
+test('the intent of a contended key is not rewritten while the key has an update in flight', () => {
+  const node = new Coordinator();
+  void node.commit('contended', 1);
+  node.advance(5 * intentDeferralMsMax);
+  assert.deepEqual(node.rewrites, []);
+  node.busyNames.clear();
+  node.advance(intentDeferralMs);
+  assert.deepEqual(node.rewrites, ['contended']);
 });
 
 test('only a later chosen version makes the rewrite of an intent unnecessary', async () => {

@@ -3,8 +3,9 @@
  * rule T5 in docs/internals/consensus.md. The other keys are rewritten together, in one round. A crash loses only this list: the ledger and
  * the replicas' promises still lead to every intent.
  *
- * The delay is 10 to 20 ms, or about 200 ms if the key has an update in flight. Meanwhile, a read through another node also reads the
- * ledger. Nothing is deferred with regions, or for a key that is contended, watched, or not stored on this node.
+ * The delay is 10 to 20 ms, or about 200 ms if the key has an update in flight. On a contended key it lasts until that update ends, because
+ * a rewrite would take a turn of its own. Meanwhile, a read through another node also reads the ledger. Nothing is deferred with regions, or
+ * for a key that is watched, or not stored on this node.
  */
 
 import { compareDots, type Dot } from '../../core/record/dot.ts';
@@ -14,8 +15,9 @@ import { replicaLimits } from '../replica-limits.ts';
 
 export interface DeferredIntentsOptions {
   readonly clock: Clock;
-  /** Whether another proposer, a blocked client or another region may be waiting for the resolved version. Only a replica can rule that out. */
+  /** Whether a blocked client or another region may be waiting for the resolved version. Only a replica can rule that out. */
   readonly isUrgent: (key: NamedKey) => boolean;
+  readonly isContended: (key: NamedKey) => boolean;
   /** Whether this node has an update of the key in flight. */
   readonly isBusy: (key: NamedKey) => boolean;
   /** Resolves to whether a rewrite of every key was chosen. */
@@ -57,7 +59,7 @@ export class DeferredIntents {
         if (this.#intents.has(key.name) || this.#options.isUrgent(key)) urgent.push(intent);
         else this.#intents.set(key.name, intent);
       }
-      void this.#rewrite(urgent, 'singly');
+      void this.#rewrite(urgent);
       this.#schedule();
     });
   }
@@ -79,22 +81,26 @@ export class DeferredIntents {
       this.#intents = new Map();
       for (const [name, intent] of intents) {
         intent.ageMs += intentDeferralMs;
-        if (intent.ageMs > (this.#options.isBusy(intent.key) ? intentDeferralMsMax : intentDeferralMs))
-          due.push(intent);
+        if (intent.ageMs > this.#delayMsOf(intent.key)) due.push(intent);
         else this.#intents.set(name, intent);
       }
-      void this.#rewrite(due, 'together');
+      void this.#rewrite(due);
       this.#isScheduled = false;
       this.#schedule();
     });
   }
 
-  /** One unavailable or contended key fails a joint rewrite. Its keys are then rewritten singly. */
-  async #rewrite(intents: readonly Intent[], mode: 'together' | 'singly'): Promise<void> {
+  #delayMsOf(key: NamedKey): number {
+    if (!this.#options.isBusy(key)) return intentDeferralMs;
+    return this.#options.isContended(key) ? Infinity : intentDeferralMsMax;
+  }
+
+  /** One unavailable key fails a joint rewrite. Its keys are then rewritten singly. */
+  async #rewrite(intents: readonly Intent[]): Promise<void> {
     const { rewrite } = this.#options;
     for (let start = 0; start < intents.length; start += replicaLimits.intentsPerBatch) {
       const batch = intents.slice(start, start + replicaLimits.intentsPerBatch);
-      if (mode === 'together' && (await rewrite(batch.map(({ key }) => key))))
+      if (batch.length > 1 && (await rewrite(batch.map(({ key }) => key))))
         for (const { onEnd } of batch) onEnd(true);
       else await Promise.all(batch.map(({ key, onEnd }) => rewrite([key]).then(onEnd)));
     }
