@@ -86,6 +86,8 @@ export interface DecideContext extends PreviewSources {
   readonly joined?: JoinedRecords | undefined;
   /** The ballot of the round, which is also the dot of the last update. Earlier updates get the dots just below it. */
   readonly dot: Dot;
+  /** Returns a new ballot, which replaces `dot`. Undefined if the ballot has been prepared, so that it cannot change. */
+  readonly renewBallot?: (() => Dot) | undefined;
   /** The size of the accept quorum, which is reported to clients. */
   readonly required: number;
   readonly isContended: (key: NamedKey) => boolean;
@@ -106,6 +108,9 @@ const slowMsMin = 5;
  * has changed the records.
  */
 const roundMsMax = 200;
+
+/** The share of a prepared ballot's life that the update functions of a transaction may take. */
+const ballotShareMax = 0.25;
 
 /** A value that was acknowledged may exceed this node's `valueBytesMax`: the setting was higher then, or is higher in another region. */
 const storedValueLimits = { valueBytesMax: storageLimits.valueBytesCeiling };
@@ -134,12 +139,13 @@ export function decide(
 
 /** Applies updates again and again, until they have their pages, have finished, and fit in the round. */
 class Decider {
-  readonly #context: DecideContext;
+  #context: DecideContext;
   readonly #pageLoader: PageLoader | undefined;
   readonly #startedAtMs: number;
   readonly #previews: KeyPreviews;
   /** The states of the last run, if it was unfinished. */
   #pausedStates: KeyStates | undefined;
+  #hasPaused = false;
 
   constructor(context: DecideContext, pageLoader: PageLoader | undefined) {
     this.#context = context;
@@ -181,6 +187,7 @@ class Decider {
     this.#pausedStates = undefined;
     const result = decideOnce(updates, states, time, this.#context);
     if (result === 'unfinished') this.#pausedStates = states;
+    this.#hasPaused ||= result === 'unfinished';
     return result;
   }
 
@@ -195,6 +202,7 @@ class Decider {
     const discoverer = this.#findDiscoverer(updates, proposal);
     if (discoverer !== undefined) return this.#continueDiscovery(updates, discoverer);
     if (proposal === 'unfinished') return this.#resume(updates);
+    if (proposal.isTransaction && this.#hasSpentBallot) return this.#endUnfinished(updates);
     const limits = updates.every(storesAcknowledgedValue) ? storedValueLimits : nodeContext.config;
     const problem = validateSize(proposal, limits.valueBytesMax);
     // Updates whose pages need several RPCs are split over several rounds, unless they are a transaction.
@@ -249,14 +257,32 @@ class Decider {
       enterPhase(updates, 'execution');
       this.#pausedStates = undefined;
     } else await yieldToEventLoop(this.#context.nodeContext.clock);
-    return await this.run(updates);
+    return await this.#continue(updates);
   }
 
   async #resume(updates: readonly PendingUpdate[]): Promise<DecideResult> {
     await yieldToEventLoop(this.#context.nodeContext.clock);
     if (this.#elapsedMs <= roundMsMax + extraRoundMs(this.#context.roundRecords.length))
-      return await this.run(updates);
+      return await this.#continue(updates);
     const slowUpdate = this.#pausedStates?.paused?.update;
+    return this.#endUnfinished(slowUpdate === undefined ? [] : [slowUpdate]);
+  }
+
+  /** Takes a new ballot first if it can, so that the time of a slow function is not taken from that of its commit. */
+  #continue(updates: readonly PendingUpdate[]): MaybePromise<DecideResult> {
+    const dot = this.#context.renewBallot?.();
+    if (dot !== undefined) this.#context = { ...this.#context, dot };
+    return this.run(updates);
+  }
+
+  /** Whether a slow function has left too little of a prepared ballot for the commit. The next round reuses its result, and so does not pause. */
+  get #hasSpentBallot(): boolean {
+    const { renewBallot, nodeContext } = this.#context;
+    const sliceMsMax = Math.max(roundMsMax, ballotShareMax * nodeContext.config.timing.requestTimeoutMs);
+    return renewBallot === undefined && this.#hasPaused && this.#elapsedMs > sliceMsMax;
+  }
+
+  #endUnfinished([slowUpdate]: readonly PendingUpdate[]): 'unfinished' {
     if (slowUpdate !== undefined)
       slowUpdate.keptPages = new Map(this.#context.roundRecords.map(({ key, pages }) => [key.name, pages]));
     return 'unfinished';

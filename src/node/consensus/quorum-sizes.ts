@@ -95,7 +95,7 @@ export function computeRefusalGraceMs(
   );
 }
 
-/** How much longer a round on this many records may take than a round on one. It never extends the life of a ballot. */
+/** How much longer a round on this many records may take than a round on one. It never extends the life of a promise. */
 export function extraRoundMs(recordCount: number): number {
   return Math.floor(recordCount * replicaLimits.roundMsPerRecord);
 }

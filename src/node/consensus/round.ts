@@ -38,6 +38,7 @@ import {
   pagesFitInAccepts,
   type RoundProposal,
   type DecidedRecord,
+  type DecideContext,
   type DecideResult,
 } from './decide.ts';
 import type { RoundRecord } from './key-states.ts';
@@ -47,7 +48,7 @@ import type { Batch } from './key-queues.ts';
 import { createUnreadableError } from './key-state.ts';
 import { applyLateWrite } from './late-writes.ts';
 import type { PaxosPhases } from './paxos-phases.ts';
-import type { AcceptResult } from './quorum-sizes.ts';
+import { extraRoundMs, type AcceptResult } from './quorum-sizes.ts';
 import { collectRecordKeys, enterPhase, type NamedKey, type PendingUpdate } from './pending-update.ts';
 import type { Ballot, RoundOptions, RoundResult } from './round-types.ts';
 import { isOwnNode, refuseIfUpdatedElsewhere, yields } from './yielding-updates.ts';
@@ -114,7 +115,7 @@ export class Round {
       await reservation;
     }
     if (batch.pending.length === 0) return 'done';
-    const ballot = this.#startBallot(mode);
+    let ballot = this.#startBallot(mode);
     const failure = failureResultOf(ballot);
     const bases = copies ?? (await this.#prepare(keys, ballot.dot));
 
@@ -124,7 +125,8 @@ export class Round {
     const records = copies ?? this.#applyLateWrites(bases, updates);
     const joined = (this.#joined = this.#openJoining(records, updates.length, ballot));
     enterPhase(updates, 'execution');
-    let proposal = this.#decide(updates, joined?.roundRecords ?? records, ballot, joined);
+    const renewBallot = fastPath && ((): Dot => (ballot = this.#renewBallot(ballot, updates.length)).dot);
+    let proposal = this.#decide(updates, joined?.roundRecords ?? records, ballot, { joined, renewBallot });
     if (proposal instanceof Promise) proposal = await proposal;
     enterPhase(updates, 'replicas');
     this.#closeJoining(updates);
@@ -229,14 +231,29 @@ export class Round {
   }
 
   /**
+   * Replaces the ballot of a round without a prepare phase, which has not promised or sent it yet. The bases stay valid, because the fast path
+   * checks them only when it proposes (F2, F3). Keeps the old ballot if the new one could not be promised at once (F5).
+   */
+  #renewBallot(ballot: Ballot, updateCount: number): Ballot {
+    const { nodeClock, clock, inFlightWrites } = this.#nodeContext;
+    if (ballot.mode !== 'fast') return ballot;
+    const reservation = nodeClock.reserve(true)?.catch(() => undefined);
+    const time = reservation === undefined ? nodeClock.mint(updateCount) : undefined;
+    if (time === undefined || !nodeClock.canPromise(time)) return ballot;
+    const dot = { ...ballot.dot, wallMs: time.wallMs, counter: time.counter + updateCount - 1 };
+    inFlightWrites.begin(dot.wallMs);
+    inFlightWrites.end(ballot.dot.wallMs);
+    return (this.#ballot = { ...ballot, dot, atMs: clock.monotonicNow() });
+  }
+
+  /**
    * Whether the promises for this ballot are still valid. They expire after one request timeout, because a replica that lost its disk waits
    * only that long before voting again. A placement change also invalidates them, because new replicas have promised nothing.
    */
-  #isBallotValid({ atMs }: Ballot): boolean {
+  #isBallotValid({ atMs }: Ballot, extraMs = 0): boolean {
     const { clock, config } = this.#nodeContext;
-    return (
-      clock.monotonicNow() - atMs <= config.timing.requestTimeoutMs && this.#options.phases() === this.#phases
-    );
+    const ageMs = clock.monotonicNow() - atMs;
+    return ageMs <= config.timing.requestTimeoutMs + extraMs && this.#options.phases() === this.#phases;
   }
 
   get #span(): Span | undefined {
@@ -354,7 +371,7 @@ export class Round {
     updates: readonly PendingUpdate[],
     roundRecords: readonly RoundRecord[],
     { dot }: Ballot,
-    joined?: JoinedRecords,
+    { joined, renewBallot }: Pick<DecideContext, 'joined' | 'renewBallot'> = {},
   ): MaybePromise<DecideResult> {
     const required = this.#phases.quorums.accept;
     const { isContended } = this.#options.leases;
@@ -363,6 +380,7 @@ export class Round {
       roundRecords,
       joined,
       dot,
+      renewBallot,
       required,
       isContended,
       batch: this.#batch,
@@ -407,6 +425,11 @@ export class Round {
   }
 
   async #commit(proposal: RoundProposal, ballot: Ballot): Promise<RoundResult> {
+    // Chosen intents need their promises no longer. The commit must only precede their eviction from a cache, after three request timeouts.
+    const extraMs = Math.min(
+      extraRoundMs(proposal.roundRecords.length),
+      this.#nodeContext.config.timing.requestTimeoutMs,
+    );
     const result = await commitTransaction(proposal, {
       nodeContext: this.#nodeContext,
       ledgers: this.#options.ledgers,
@@ -416,6 +439,10 @@ export class Round {
       accept: (intents) => this.#accept(intents, ballot),
       withdraw: (records) => this.#fastPath.withdraw(this.#filterUnprepared(records, ballot), ballot),
       isValid: () => this.#isBallotValid(ballot),
+      mayCommit: () => this.#isBallotValid(ballot, extraMs),
+      onIntentsChosen: () => {
+        if (proposal.updates.length >= this.#batch.pending.length) this.#onLastWrite?.();
+      },
     });
     if (result === 'failed' && this.#areDisksFull) refuseForFullDisks(proposal);
     return result === 'committed' ? this.#settleUpdates(proposal, ballot) : 'failed';

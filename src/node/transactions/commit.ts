@@ -31,8 +31,11 @@ export interface CommitOptions {
   readonly accept: (intents: readonly DecidedRecord[]) => Promise<AcceptResult>;
   /** Releases the local promises for records whose intents will not be sent. */
   readonly withdraw: (records: readonly DecidedRecord[]) => void;
-  /** Whether the promises for the ballot are still valid. */
+  /** Whether the promises for the ballot are still valid, so that intents may be sent. */
   readonly isValid: () => boolean;
+  /** Whether the transaction may still commit, once its intents are chosen. A wide one gets extra time for the replies to its intents. */
+  readonly mayCommit: () => boolean;
+  readonly onIntentsChosen: () => void;
 }
 
 const commitUnconfirmedRefusal = {
@@ -45,7 +48,7 @@ export async function commitTransaction(
   proposal: RoundProposal,
   options: CommitOptions,
 ): Promise<'committed' | 'failed'> {
-  const { nodeContext, ledgers, ledgerPool, dot, isValid } = options;
+  const { nodeContext, ledgers, ledgerPool, dot, mayCommit } = options;
   const { clock, config, observer } = nodeContext;
   const { updates, roundRecords } = proposal;
   const keys = roundRecords.map(({ roundRecord }) => roundRecord.key.source);
@@ -68,6 +71,7 @@ export async function commitTransaction(
   }
 
   // 2. Commit (T2).
+  options.onIntentsChosen();
   const dots = new Map(
     roundRecords.map(({ roundRecord, record }) => [roundRecord.key.name, record.version.dot]),
   );
@@ -77,7 +81,7 @@ export async function commitTransaction(
   const commitDeadlineMs = clock.monotonicNow() + config.timing.requestTimeoutMs;
   const isCommitted = await ledgers.commit({
     ...transaction,
-    isValid,
+    isValid: mayCommit,
     graceMs: Math.max(
       ...updates.map(({ update }) =>
         Math.max(update.request.graceMs ?? 0, update.remainingMs(commitDeadlineMs)),

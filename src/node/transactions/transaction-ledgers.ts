@@ -64,7 +64,7 @@ export interface Transaction {
 }
 
 export interface CommittingTransaction extends Transaction {
-  /** Whether the Paxos promises that the transaction obtained are still valid. Checked right before each attempt to commit. */
+  /** Whether the transaction is still in time, and its replicas are unchanged. Checked right before each attempt to commit. */
   readonly isValid: () => boolean;
   /** Extra time, beyond the request timeout, to find out whether an unconfirmed commit succeeded. See `UpdateRequest.graceMs`. */
   readonly graceMs: number;

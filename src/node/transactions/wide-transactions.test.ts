@@ -14,6 +14,7 @@ import {
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { isLedgerKey } from '../../core/transactions/ledger.ts';
 import { sleep, type Clock } from '../../ports/clock.ts';
+import type { World } from '../../sim/kernel/simulation.ts';
 import { withOverrides } from '../../sim/with-overrides.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeApi } from '../node-api.ts';
@@ -118,25 +119,41 @@ function delayWidePrepares(store: Store, clock: Clock): Store {
   });
 }
 
+/** The simulator charges nothing for CPU time, so each run of an update function is made to take as long as on a real node. */
+function withSlowFunction(node: NodeApi, world: World, runMicros: number): NodeApi {
+  const untilMicrosByValues = new Map<string | undefined, number>();
+  return withOverrides(node, {
+    updateKeys: (request) =>
+      node.updateKeys({
+        ...request,
+        decide: (values, time, dot) => {
+          const [{ nowMicros }, fingerprint] = [world.scheduler, values.fingerprint?.()];
+          const untilMicros = untilMicrosByValues.get(fingerprint) ?? nowMicros + runMicros;
+          untilMicrosByValues.set(fingerprint, untilMicros);
+          assert.ok(untilMicrosByValues.size <= 4, 'the transaction starves');
+          return nowMicros < untilMicros ? 'unfinished' : request.decide(values, time, dot);
+        },
+      }),
+  });
+}
+
+for (const nodes of [3, 5]) {
+  test(`on ${nodes} nodes, a wide transaction whose function takes longer than a ballot lives commits at its first attempt [slow]`, () =>
+    withSimCluster({ valueBytesMax, nodes, timing: { requestTimeoutMs: 500 } }, async ({ node, world }) => {
+      const keys = createKeys(2 * recordsPerBatch);
+      assert.equal((await increment(withSlowFunction(node(1), world, 0.6 * second), keys)).kind, 'done');
+      assert.equal(node(1).counters()['steps.repeated'], undefined);
+      // Without a prepare phase, the ballot is simply taken later.
+      if (nodes === 3) assert.equal(node(1).counters()['agreement.rounds'], undefined);
+      assert.deepEqual(await readDistinct(node(2), keys.slice(0, 20)), ['1']);
+    }));
+}
+
 for (const rivalNumber of [1, 2]) {
   test(`a wide transaction through n1 outlasts a lease, and commits beside a rival writer through n${rivalNumber} [slow]`, () =>
     withSimCluster({ valueBytesMax, wrapStore: delayWidePrepares }, async ({ node, world }) => {
       const [hotKey = bytes(''), ...keys] = createKeys(2 * recordsPerBatch);
-      // The simulator charges nothing for CPU time, so each round is made to take as long as on a real node.
-      const untilMicrosByBallot = new Map<number, number>();
-      const slowNode = withOverrides(node(1), {
-        updateKeys: (request) =>
-          node(1).updateKeys({
-            ...request,
-            decide: (values, time, dot) => {
-              const { nowMicros } = world.scheduler;
-              const untilMicros = untilMicrosByBallot.get(dot.wallMs) ?? nowMicros + 0.4 * second;
-              untilMicrosByBallot.set(dot.wallMs, untilMicros);
-              assert.ok(untilMicrosByBallot.size <= 4, 'the transaction starves');
-              return nowMicros < untilMicros ? 'unfinished' : request.decide(values, time, dot);
-            },
-          }),
-      });
+      const slowNode = withSlowFunction(node(1), world, 0.4 * second);
       const outcomes: string[] = [];
       void increment(slowNode, [hotKey, ...keys]).then(({ kind }) => outcomes.push(kind));
       let rivalCount = 0;
@@ -194,7 +211,11 @@ for (const [moment, before, after] of [
 
 /** Increments many keys in one transaction. For `slowMs`, each phase of its rounds is in time, but together they outlast the ballot. */
 function withSlowRounds(
-  { slowMs, timeoutMs }: { readonly slowMs: number; readonly timeoutMs: number },
+  {
+    slowMs,
+    timeoutMs,
+    phaseMs = 1_200,
+  }: { readonly slowMs: number; readonly timeoutMs: number; readonly phaseMs?: number },
   check: (outcome: Awaited<ReturnType<typeof increment>>, values: unknown) => void,
 ): Promise<void> {
   let delayMs = 0;
@@ -212,7 +233,7 @@ function withSlowRounds(
   return withSimCluster({ nodes: 6, workers: 2, valueBytesMax, wrapStore }, async (harness) => {
     const node = harness.node(1);
     const keys = createKeys(recordsPerBatch + 1);
-    delayMs = 1_100;
+    delayMs = phaseMs;
     const incrementing = increment(
       withOverrides(node, { updateKeys: (request) => node.updateKeys({ ...request, timeoutMs }) }),
       keys,
@@ -224,6 +245,11 @@ function withSlowRounds(
     check(outcome, await readDistinct(harness.node(3), keys.slice(0, 20)));
   });
 }
+
+test('a wide transaction commits if its intents were sent in time, and their replies take only a little longer [slow]', () =>
+  withSlowRounds({ slowMs: 20_000, timeoutMs: 2_000, phaseMs: 1_050 }, (outcome, values) =>
+    assert.deepEqual([outcome.kind, values], ['done', ['1']]),
+  ));
 
 test('a wide transaction whose rounds are too slow is refused with its cause [slow]', () =>
   withSlowRounds({ slowMs: 20_000, timeoutMs: 2_000 }, (outcome, values) => {
