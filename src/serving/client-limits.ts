@@ -179,11 +179,6 @@ export const clientLimits = {
    * thousand.
    */
   subscriptionsMax: 100_000,
-  /**
-   * `MSET`, `MGET`, `DEL` and `EXISTS` are atomic across key groups up to this many keys. On busy nodes, a wider transaction can time out long
-   * before it reaches `recordsPerTransaction`.
-   */
-  atomicCommandKeysMax: 1_024,
   /** With this many waves (redis/engine/pipeline/scheduler.ts), keeping writes in order costs at most five times a pipeline's round trips. */
   pipelineWavesMax: 3,
   /** Maximum number of records in a merge of pipelined requests. A full pipeline of two-key scripts has this many. */

@@ -2,19 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { clientLimits } from '../../src/serving/client-limits.ts';
 import { SimRandom } from '../../src/sim/kernel/sim-random.ts';
 import { collectPushes, SimulatedRedis } from '../support/redis/simulated-redis.ts';
+import { listKeys, mset } from '../support/redis/wide-commands.ts';
 import { apply, id, join } from '../support/node/membership-helpers.ts';
 import { bytes, second, withSimCluster, type SimHarness } from '../support/node/sim-harness.ts';
 import { withCountedCluster } from '../support/sim/counted-cluster.ts';
 import { injectFaults } from '../support/sim/inject-faults.ts';
 import { seedSweep } from '../support/sweeps.ts';
-
-const listKeys = (name: string, count: number): string[] =>
-  Array.from({ length: count }, (_, index) => `${name}:${index}`);
-const mset = (keys: readonly string[], value: unknown): string =>
-  `MSET ${keys.map((key) => `${key} ${String(value)}`).join(' ')}`;
 
 /** Runs writers and readers on all of the first three nodes until `disturb` has finished. */
 async function race(
@@ -123,33 +118,6 @@ test('an MGET of ten keys takes one round trip on three nodes', () =>
     const [client, keys] = [counted.connect(), listKeys('key', 10)];
     await Promise.all(keys.map((key) => client.call(`SET ${key} 1`)));
     assert.equal(await counted.countRoundTrips(() => client.call(`MGET ${keys.join(' ')}`)), 1);
-  }));
-
-test('commands that no transaction can hold run key by key [slow]', () =>
-  withCountedCluster({ nodes: 3, config: { valueBytesMax: 10_000 } }, async (counted) => {
-    const client = counted.connect();
-    const keys = listKeys('key', clientLimits.atomicCommandKeysMax + 1);
-    assert.equal(await client.call(mset(keys, 1)), 'OK');
-    assert.equal(counted.cluster.nodes[0]?.api?.isUnderConsensus(bytes('key:0')), false);
-    assert.equal(await client.call(`DEL ${keys.join(' ')}`), keys.length);
-    for (const letter of ['x', 'y'])
-      assert.equal(await client.call(mset(['a', 'b'], letter.repeat(9_000))), 'OK');
-    assert.deepEqual(await client.call('MGET a b'), ['y'.repeat(9_000), 'y'.repeat(9_000)]);
-  }));
-
-test('a command on values that no transaction can hold does not first read them all', () =>
-  withCountedCluster({ nodes: 5, roundTripMs: 20, config: { valueBytesMax: 10_000 } }, async (counted) => {
-    const client = counted.connect();
-    // The simulated frontend does not take this setting from its node.
-    Object.assign(client.session.server, { valueBytesMax: 10_000 });
-    const isLocal = (key: string): boolean =>
-      counted.replicasOf(key).some((node) => node === counted.cluster.nodes[0]);
-    const keys = listKeys('key', 30).filter(isLocal).slice(0, 6);
-    await Promise.all(keys.map((key) => client.call(`SET ${key} ${'v'.repeat(9_000)}`)));
-    // A snapshot of keys with different replicas would take two passes.
-    const count = async (): Promise<void> => assert.equal(await client.call(`EXISTS ${keys.join(' ')}`), 6);
-    assert.equal(await counted.countRoundTrips(count), 1);
-    assert.equal(await client.call(`DEL ${keys.join(' ')}`), 6);
   }));
 
 for (const [command, nodeCount] of [

@@ -84,8 +84,8 @@ test('if MSET names a key twice, only the last value is written', async (context
   assert.deepEqual(written, ['a=3', 'b=4']);
 });
 
-test('MSET sets thousands of keys, in batches of the pipeline limit, and stops at a failure', async (context) => {
-  const { call, node } = await startRedisHarness(context);
+test('key by key, MSET sets thousands of keys in batches of the pipeline limit, and stops at a failure', async (context) => {
+  const { call, node } = await startRedisHarness(context, { transactions: 'batch' });
   const pairs = Array.from({ length: 5_000 }, (_, index) => [`key-${index}`, 'value']).flat();
   assert.equal(await call('MSET', ...pairs), '+OK\r\n');
   assert.equal(node.puts.length, 5_000);

@@ -262,7 +262,8 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
 
   #onFailed(outcome: Exclude<UpdateOutcome<unknown>, { readonly kind: 'done' }>): ErrorReply {
     const isUnavailable = 'code' in outcome && ['QUORUM_NOT_MET', 'OVERLOADED'].includes(outcome.code);
-    if (isUnavailable && this.#usesOneRecord) this.#request.onUnavailable?.();
+    if (isUnavailable && this.#request.onUnavailable !== undefined && this.#usesOneRecord)
+      this.#request.onUnavailable();
     const reply = failureToReply(outcome, this.mode);
     return outcome.kind === 'refused' && this.mode === 'update' ? toRefusalReply(reply) : reply;
   }

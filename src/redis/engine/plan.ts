@@ -4,7 +4,6 @@
  */
 
 import type { RequestOptions } from '../../node/requests/api/request-outcomes.ts';
-import { clientLimits } from '../../serving/client-limits.ts';
 import type { AccessMode } from '../../serving/operations/execute-operation.ts';
 import { findRemoteHome } from '../../serving/forwarding/forwarded-message.ts';
 import { toBinaryText } from '../../values/text-codec.ts';
@@ -101,7 +100,7 @@ export function planByKey(call: Call): Plan {
 /** Whether `MSET`, `MGET`, `DEL` or `EXISTS` is atomic. `redisTransactions` can opt out of atomicity across key groups. */
 function mustBeAtomic(session: Session, keys: readonly Buffer[]): boolean {
   if (session.isSingleGroup(keys)) return true;
-  if (session.server.transactions !== 'all' || keys.length > clientLimits.atomicCommandKeysMax) return false;
+  if (session.server.transactions !== 'all') return false;
   return session.canRunAtomically(keys) && keys.every((key) => isAtHome(session, key));
 }
 

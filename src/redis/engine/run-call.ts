@@ -9,7 +9,8 @@ import {
   type Sliced,
 } from '../../core/async/time-slicing.ts';
 import type { ErrorCode } from '../../core/errors.ts';
-import { valuesPerRound } from '../../node/requests/api/write-validation.ts';
+import { clientLimits } from '../../serving/client-limits.ts';
+import { validateWrittenBytes, type Refusal } from '../../node/requests/api/write-validation.ts';
 import { runKeyByKey, runByQuorum } from './split-by-key.ts';
 import { extractKeys } from '../command/command.ts';
 import type { Call } from './call.ts';
@@ -23,13 +24,13 @@ import { OperationMeter, type MeteredRequest } from '../memory/operation-meter.t
 import { chargeReply, meterReply } from '../memory/reply-builder.ts';
 import { Outbox } from '../command/outbox.ts';
 import { planByKey, planCall, planOperation, type Plan, type OperationPlan } from './plan.ts';
-import { CommandError, integerReply, nullReply, okReply, type Reply } from '../protocol/reply.ts';
+import { CommandError, errorReply, integerReply, nullReply, okReply, type Reply } from '../protocol/reply.ts';
 import { runWithTrialRead } from '../lua/scripts/trial-reads.ts';
 import type { Session } from '../server/session.ts';
 import { UndeclaredKeyError } from './operation-handles.ts';
 import { enqueueUpdate, isQueueBusy } from './operation-queues.ts';
 import { runOperation } from './operation.ts';
-import { errorToReply, hasErrorCode } from './store-replies.ts';
+import { errorToReply, formatStoreError, hasErrorCode, toRefusalReply } from './store-replies.ts';
 import { takeWithoutBlocking, takeOrBlock } from './blocking/take-by-key.ts';
 import { routeUpdate } from './workers/update-router.ts';
 
@@ -134,35 +135,52 @@ function executePlan(
 }
 
 /** A transaction must hold the old value of each key, whereas a write of one key replaces it unseen. */
-const unfitCodes: readonly ErrorCode[] = ['LIMIT_EXCEEDED', 'VALUE_TOO_LARGE', 'RECORD_CORRUPT'];
-/** On full disks, only small values can be deleted in a transaction. */
-const unfitDeleteCodes: readonly ErrorCode[] = [...unfitCodes, 'DISK_FULL'];
+const unreadableCodes: readonly ErrorCode[] = ['RECORD_CORRUPT'];
+/** A delete of any size must succeed, because clients clear a cache with one. On full disks, a transaction can delete only small values. */
+const unfitDeleteCodes: readonly ErrorCode[] = [
+  ...unreadableCodes,
+  'LIMIT_EXCEEDED',
+  'VALUE_TOO_LARGE',
+  'DISK_FULL',
+];
 
-/** Runs `MSET`, `MGET`, `DEL` or `EXISTS` as one operation, or key by key if no transaction can hold its values. */
+const splitAdvice = 'Split it into commands of fewer keys, and write each large value with a SET of its own';
+
+/** Runs `MSET`, `MGET`, `DEL` or `EXISTS` as one operation. Only a delete, or a command on a corrupt key, falls back to running key by key. */
 async function runAtomicallyOrByKey(
   session: Session,
   call: Call,
   plan: OperationPlan,
   { meter, request }: Pick<CallContext, 'meter' | 'request'>,
 ): Promise<Reply> {
-  const { mergeMode, deletesKeys } = call.command;
-  // The reply of `MGET` holds all values in either case.
-  if (mergeMode === 'list' || !hasTooLargeValues(session, plan.keys)) {
-    const reply = await runAsOperation(session, call, plan, meter).catch(errorToReply);
-    if (!hasErrorCode(reply, deletesKeys === true ? unfitDeleteCodes : unfitCodes)) return reply;
+  const isDelete = call.command.deletesKeys === true;
+  const reply =
+    (plan.kind === 'update' ? checkOldValues(session, plan.keys) : undefined) ??
+    (await runAsOperation(session, call, plan, meter).catch(errorToReply));
+  if (hasErrorCode(reply, isDelete ? unfitDeleteCodes : unreadableCodes)) {
+    const context = { meter: new OperationMeter(session, request), request, blockingMode: undefined };
+    return await executePlan(session, call, planByKey(call), context);
   }
-  const context = { meter: new OperationMeter(session, request), request, blockingMode: undefined };
-  return await executePlan(session, call, planByKey(call), context);
+  if (reply.kind !== 'error' || !hasErrorCode(reply, ['VALUE_TOO_LARGE'])) return reply;
+  return { ...reply, text: `${reply.text}. ${splitAdvice}` };
 }
 
-/** Judges by this node's copies, because an operation loads all its values before it checks their size. */
-function hasTooLargeValues(session: Session, keys: readonly Buffer[]): boolean {
+/** Refuses a transaction whose old values are too large. It judges by this node's copies, because the round would first load them all. */
+function checkOldValues(session: Session, keys: readonly Buffer[]): Reply | undefined {
   const { node, server } = session;
-  const bytes = distinct(keys).reduce(
-    (sum, key) => sum + (node.localRecordBytes(session.toStoredKey(key)) ?? 0),
-    0,
-  );
-  return bytes > valuesPerRound * server.valueBytesMax;
+  const validate = (someKeys: readonly Buffer[]): Refusal | undefined => {
+    const sizes = someKeys.map((key) => node.localRecordBytes(session.toStoredKey(key)) ?? 0);
+    return validateWrittenBytes(
+      sizes.reduce((sum, bytes) => sum + bytes, 0),
+      'transaction',
+      server.valueBytesMax,
+    );
+  };
+  // Removing the duplicates costs more than the lookups, and seldom matters.
+  const refusal = validate(keys) && validate(distinct(keys));
+  if (refusal === undefined) return undefined;
+  const message = `${refusal.message}, including the values that it replaces; nothing was changed`;
+  return toRefusalReply(errorReply(formatStoreError(refusal.code, message)));
 }
 
 function runAsOperation(
@@ -245,13 +263,15 @@ function runWithKeys(
   meter.isReadOnly = !isQueued && (mode === 'read' || mode === 'plain read');
   const { timeline } = meter;
   if (isQueued) return enqueueUpdate(session, queueName, { keys, work, timeline });
+  // `MGET` and `EXISTS` hold no more than a reply may.
+  const readBytesMax = isolation === 'read atomic' ? clientLimits.clientOutputBytesMax : undefined;
   const result = runOperation(server, [session], {
     mode,
     keys,
     work,
     mergeKind,
     timeline,
-    options: meter.isReadOnly ? { memory: meter, isolation } : undefined,
+    options: meter.isReadOnly ? { memory: meter, isolation, readBytesMax } : undefined,
   });
   if (mode === 'update' && keys.length > 0) return result;
   return result.catch((error: unknown) => {

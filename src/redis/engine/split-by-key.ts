@@ -4,6 +4,15 @@
  */
 
 import { runUnsliced } from '../../core/async/time-slicing.ts';
+import { keyBytes } from '../../core/record/key-bytes.ts';
+import {
+  validateKeyLength,
+  validateNotReserved,
+  validateValue,
+  type Refusal,
+} from '../../node/requests/api/write-validation.ts';
+import { replaceEmptyKey } from './empty-key.ts';
+import { formatStoreError } from './store-replies.ts';
 import { formatSize } from '../../core/text/format-size.ts';
 import type { ReadOutcome } from '../../node/requests/api/request-outcomes.ts';
 import type { AccessMode } from '../../serving/operations/execute-operation.ts';
@@ -69,9 +78,28 @@ export function runByQuorum(
 ): Promise<Reply> {
   const { name, keys: { step = 1 } = {} } = call.command;
   if ((call.args.length - 1) % step !== 0) throw arityError(name);
+  if (mode === 'plain write') checkPairs(session, call.args);
   if (mode !== 'plain read') return runBatches(session, call, mode);
   meter.isReadOnly = true;
   return meter.run(() => runBatches(session, call, mode, meter));
+}
+
+/** Refuses `MSET` before its first write if the store would refuse one of its keys or values. */
+function checkPairs(session: Session, args: readonly Buffer[]): void {
+  for (const [index, arg] of args.entries()) {
+    if (index === 0) continue;
+    const refusal =
+      index % 2 === 0
+        ? validateValue(session.server, { value: arg })
+        : validateKey(replaceEmptyKey(session.toStoredKey(arg)));
+    if (refusal !== undefined)
+      throw new CommandError(formatStoreError(refusal.code, `${refusal.message}; nothing was changed`));
+  }
+}
+
+function validateKey(storedKey: Uint8Array): Refusal | undefined {
+  const key = keyBytes(storedKey);
+  return validateKeyLength(key) ?? validateNotReserved(key);
 }
 
 async function runBatches(

@@ -80,7 +80,9 @@ export interface Operation<Result> extends Omit<MultiKeyUpdateRequest<Result>, '
   /** Computes the reply and the writes. It may be called more than once; see `UpdateFunction`. */
   readonly decide: (current: UpdateInput, time: TimeBounds) => MultiKeyDecision<Result> | 'unfinished';
   /** Request options for reads and plain writes. */
-  readonly options?: Pick<RequestOptions, 'quorumMode' | 'context' | 'memory' | 'isolation'> | undefined;
+  readonly options?:
+    | Pick<RequestOptions, 'quorumMode' | 'context' | 'memory' | 'isolation' | 'readBytesMax'>
+    | undefined;
   /** Called with the outcome of each quorum read. It returns that outcome, or a refusal that replaces it. */
   onRead?(read: ReadOutcome): ReadOutcome;
   /** Called with the outcome of each quorum write and its index in `mutations`. Some writes may succeed while others fail. */
@@ -159,8 +161,16 @@ async function executeSnapshotRead<Result>(
   operation: Operation<Result>,
 ): Promise<UpdateOutcome<Result>> {
   const { key, keys = [], client, timeline, options } = operation;
-  const { memory, isolation } = options ?? {};
-  const read = await access.node.readSnapshot({ key, keys, client, timeline, memory, isolation });
+  const { memory, isolation, readBytesMax } = options ?? {};
+  const read = await access.node.readSnapshot({
+    key,
+    keys,
+    client,
+    timeline,
+    memory,
+    isolation,
+    readBytesMax,
+  });
   if (read.kind === 'unavailable') return { ...read, kind: 'refused' };
   const decision = await runDecide(access, operation, read);
   return decision === undefined ? pagesUnavailableOutcome : toDoneOutcome(decision);

@@ -90,13 +90,13 @@ export const stringCommands: readonly DataCommand[] = [
   defineCommand(
     'mget key [key ...]',
     'string readonly fast 1.0.0 request_policy:multi_shard',
-    'Returns the values of several keys. Up to 1,024 keys, it never shows part of a transaction.',
+    'Returns the values of several keys. It never shows part of a transaction.',
     { mergeMode: 'list', onKey: getMany },
   ),
   defineCommand(
     'mset key value [key value ...]',
     'string write 1.0.1 denyoom request_policy:multi_shard response_policy:all_succeeded',
-    'Sets several keys. Atomic for up to 1,024 keys, or if the keys share a key group.',
+    'Sets several keys atomically.',
     { event: 'set', isBlind: () => true, mergeMode: 'all', onKey: setMany },
   ),
   msetexCommand,
