@@ -28,6 +28,7 @@ import { logTailMutations } from './log-tail-mutations.ts';
 import { migrationMutations } from './migration-mutations.ts';
 import { masterMutations } from './master-mutations.ts';
 import { operatorMutations } from './operator-mutations.ts';
+import { wideCommandMutations } from './wide-command-mutations.ts';
 import { overloadMutations } from './overload-mutations.ts';
 import { pageMutations } from './page-mutations.ts';
 import { slowReplicaMutations } from './slow-replica-mutations.ts';
@@ -106,5 +107,6 @@ export const mutations: readonly Mutation[] = [
   ...batchMutations,
   ...workerMutations,
   ...overloadMutations,
+  ...wideCommandMutations,
   ...wiringMutations,
 ];

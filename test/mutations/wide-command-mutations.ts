@@ -1,0 +1,130 @@
+/** Lines that keep commands on many keys whole, and keep them from swamping a node. */
+
+import type { Mutation } from './mutation.ts';
+
+const admission = ['test/simulation/command-admission.test.ts'];
+const leases = ['test/simulation/joint-leases.test.ts'];
+const wide = ['src/node/transactions/wide-transactions.test.ts'];
+
+export const wideCommandMutations: readonly Mutation[] = [
+  {
+    name: 'wide-commands-share-a-budget',
+    guarantee: 'concurrent wide commands do not outlive their ballots',
+    file: 'src/node/requests/admission/work-limiter.ts',
+    find: 'this.admittedCost + cost <= this.#budget',
+    replace: 'true',
+    tests: admission,
+  },
+  {
+    name: 'wide-commands-get-busy-at-once',
+    guarantee: 'a wide command is refused at once if its queue is full',
+    file: 'src/node/requests/admission/work-limiter.ts',
+    find: 'sizeClass.queuedCost + cost > workQueuedMax',
+    replace: 'false',
+    tests: ['src/node/requests/admission/work-limiter.test.ts'],
+  },
+  {
+    name: 'undeclared-keys-are-admitted',
+    guarantee: 'a script that finds many keys is admitted by their number',
+    file: 'src/node/consensus/decide.ts',
+    find: 'for (const update of updates) if (!admitGrowth(update, 0)) return emptyProposal;',
+    replace: '',
+    tests: admission,
+  },
+  {
+    name: 'intent-bytes-are-admitted',
+    guarantee: 'concurrent transactions hold a bounded number of bytes',
+    file: 'src/node/consensus/decide.ts',
+    find: '!proposal.isTransaction || this.#admitBytes(proposal)',
+    replace: 'true',
+    tests: admission,
+  },
+  {
+    name: 'wide-reads-are-admitted-once',
+    guarantee: 'a read of many keys takes one place at the gate',
+    file: 'src/node/requests/coordinator/coordinator.ts',
+    find: 'read.options?.isAdmitted === true || this.gate.tryEnter()',
+    replace: 'this.gate.tryEnter()',
+    tests: admission,
+  },
+  {
+    name: 'oversized-reads-stop-early',
+    guarantee: 'a read of too many bytes does not load them all',
+    file: 'src/node/groups/atomic-collect.ts',
+    find: 'if (readBytes > readBytesMax)',
+    replace: 'if (false as boolean)',
+    tests: admission,
+  },
+  {
+    name: 'refused-mset-sets-nothing',
+    guarantee: 'an MSET that runs key by key checks all its arguments first',
+    file: 'src/redis/engine/split-by-key.ts',
+    find: "if (mode === 'plain write') checkPairs(session, call.args);",
+    replace: '',
+    tests: admission,
+  },
+  {
+    name: 'mget-ends-at-its-deadline',
+    guarantee: 'a key whose read has timed out is read again',
+    file: 'src/node/groups/atomic-collect.ts',
+    find: 'failure.isTimeout !== true',
+    replace: 'true',
+    tests: leases,
+  },
+  {
+    name: 'leases-are-joint',
+    guarantee: 'a transaction takes its leases in a fixed number of round trips',
+    file: 'src/node/consensus/key-leases.ts',
+    find: 'nodeContext.placement.level < featureLevels.jointLeases',
+    replace: 'true as boolean',
+    tests: leases,
+  },
+  {
+    name: 'leases-end-before-the-commit',
+    guarantee: 'the next transaction on contended keys overlaps with the commit',
+    file: 'src/node/transactions/commit.ts',
+    find: 'options.onIntentsChosen();',
+    replace: '',
+    tests: leases,
+  },
+  {
+    name: 'leases-have-one-order',
+    guarantee: 'no two batches wait for each other at different keepers',
+    file: 'src/node/consensus/key-leases.ts',
+    find: '.toSorted((left, right) => (left.keeperId < right.keeperId ? -1 : 1))',
+    replace: '',
+    tests: ['src/node/consensus/key-leases.test.ts'],
+  },
+  {
+    name: 'later-leases-are-given-back',
+    guarantee: 'a batch that waits for one keeper holds no lease of a later one',
+    file: 'src/node/consensus/key-leases.ts',
+    find: "index > takenIndex && results[index] === 'granted'",
+    replace: 'false as boolean',
+    tests: ['src/node/consensus/key-leases.test.ts'],
+  },
+  {
+    name: 'ballot-follows-a-slow-function',
+    guarantee: 'without a prepare phase, the ballot is taken after the update function',
+    file: 'src/node/consensus/decide.ts',
+    find: 'if (dot !== undefined) this.#context = { ...this.#context, dot };',
+    replace: '',
+    tests: wide,
+  },
+  {
+    name: 'spent-ballot-is-prepared-again',
+    guarantee: 'a transaction does not start its intents under a ballot that a slow function has used up',
+    file: 'src/node/consensus/decide.ts',
+    find: 'proposal.isTransaction && this.#hasSpentBallot',
+    replace: 'false as boolean',
+    tests: wide,
+  },
+  {
+    name: 'wide-commit-has-extra-time',
+    guarantee: 'the replies to the intents of a wide transaction may outlast its promises',
+    file: 'src/node/consensus/round.ts',
+    find: 'this.#isBallotValid(ballot, extraMs)',
+    replace: 'this.#isBallotValid(ballot)',
+    tests: wide,
+  },
+];
