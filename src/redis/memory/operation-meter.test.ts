@@ -109,6 +109,12 @@ test('at the deadline, a transaction, a script and a pop are refused, and have c
   assert.deepEqual([await call(client, 'EXISTS count text'), await call(client, 'LLEN list')], [1, 400]);
 });
 
+test('a script whose trial read gets no memory is refused, instead of waiting for ever', async (context) => {
+  const { client, replyBudget } = await filled(context, 20);
+  exhaust(replyBudget);
+  assert.match(String(await call(client, `EVAL "return redis.call('GET', KEYS[1])" 1 text`)), /^-BUSY /);
+});
+
 test('a client that pipelines large reads and never reads holds only its share [slow]', async (context) => {
   const { harness, client, replyBudget } = await filled(context);
   const slow = await harness.connect();

@@ -164,8 +164,9 @@ export class OperationMeter implements ReadMemoryBudget {
     } catch (error) {
       this.#finish();
       throw error;
+    } finally {
+      this.isDeferred = false;
     }
-    this.isDeferred = false;
     this.timeline?.enter('replicas');
     return await this.run(attempt);
   }
