@@ -4,7 +4,7 @@ import { smallValueBytes } from '../suite/bench.ts';
 import { storeHttp } from '../suite/contestants.ts';
 import { gets, puts, sortedSetAdds, threeKeyScripts } from '../suite/mix.ts';
 import { client, commands, filledBy, generated, jobs, usualKeys, web, type Load } from './loads.ts';
-import { regionalPrefix, type shapes } from './shapes.ts';
+import { regionalPrefix, type ShapeName } from './shapes.ts';
 import { sweepLoads } from './sweep.ts';
 import type { Setting } from './variants.ts';
 
@@ -12,7 +12,7 @@ import type { Setting } from './variants.ts';
 export type Effort = Readonly<Record<'starts' | 'rounds' | 'warmUpRounds' | 'seconds' | 'keysMax', number>>;
 
 interface Comparison {
-  readonly shapes: readonly (keyof typeof shapes)[];
+  readonly shapes: readonly ShapeName[];
   readonly loads: Readonly<Record<string, Load>>;
   /** Each gets a column beside this checkout's defaults. */
   readonly settings?: readonly Setting[];

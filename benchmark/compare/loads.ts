@@ -19,6 +19,7 @@ import { measureJobs } from '../suite/sections/queues.ts';
 import { measureWebRequests, type WebLoad } from '../suite/sections/web.ts';
 import type { ClientJob } from './client-process.ts';
 import type { Figures } from './figures.ts';
+import type { ShapeName } from './shapes.ts';
 import { findLibrary, type Variant } from './variants.ts';
 
 /** A variant's running cluster. */
@@ -33,6 +34,8 @@ export interface Target {
 export interface Load {
   /** The other kind of server that can serve it. */
   readonly alsoOn?: 'bare' | 'kvrocks' | 'redis';
+  /** The shape that it runs on instead of its comparison's shapes. `--shape` overrides both. */
+  readonly shape?: ShapeName;
   /** Writes its data. Loads that share this function share one call of it. */
   readonly prepare?: (target: Target) => Promise<void>;
   measure(target: Target, run: Readonly<Record<'round' | 'durationMs', number>>): Promise<Figures>;

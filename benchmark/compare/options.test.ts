@@ -19,6 +19,15 @@ test('another kind of server gets only the loads that it can serve', () => {
   assert.deepEqual(listLoads('kvrocks', '--only', 'BullMQ', '--only', 'ZADD'), ['ZADD']);
 });
 
+test('a load with a shape of its own gets a table of its own, unless a shape is given', () => {
+  const listTitles = (...words: string[]): string[] =>
+    parsePlans(['--sweep', '--only', 'GET ×16', '--only', 'distant GET', ...words]).plans.map(
+      ({ title, loads }) => `${title}: ${loads.length}`,
+    );
+  assert.deepEqual(listTitles(), ['sweep: one of three nodes: 1', 'sweep: 50 ms between nodes: 1']);
+  assert.deepEqual(listTitles('--shape', 'five nodes'), ['sweep: five nodes: 2']);
+});
+
 test('a mistake is named before any server starts', () => {
   assert.throws(() => listLoads('--only', 'nothing'), /select no row/);
   assert.throws(() => listLoads('--rounds', '0'), /--rounds takes a whole number/);

@@ -85,16 +85,21 @@ export function parsePlans(args: string[]): {
     const loads = select(comparison.loads, values.only ?? ['']).filter(([, { alsoOn }]) =>
       versions.every((version) => version === alsoOn || !['bare', 'kvrocks', 'redis'].includes(version)),
     );
-    if (loads.length === 0) return [];
     const settings = [...(comparison.settings ?? []), ...(values.setting ?? []).map(parseSetting)];
-    return select(shapes, values.shape ?? comparison.shapes).map(([shapeName, shape]) => ({
-      title: `${name}: ${shapeName}`,
-      shape: values.quick === true ? withLongTimeout(shape) : shape,
-      loads,
-      settings,
-      effort,
-      isRanked: comparison.isRanked === true,
-    }));
+    const runsOn = (shapeName: string, { shape }: Load): boolean =>
+      select(shapes, values.shape ?? (shape === undefined ? comparison.shapes : [shape])).some(
+        ([selected]) => selected === shapeName,
+      );
+    return Object.entries(shapes)
+      .map(([shapeName, shape]) => ({
+        title: `${name}: ${shapeName}`,
+        shape: values.quick === true ? withLongTimeout(shape) : shape,
+        loads: loads.filter(([, load]) => runsOn(shapeName, load)),
+        settings,
+        effort,
+        isRanked: comparison.isRanked === true,
+      }))
+      .filter((plan) => plan.loads.length > 0);
   });
   if (plans.length === 0) throw new Error('these options select no row; --help lists the loads and shapes');
   return { plans, versions };

@@ -3,6 +3,7 @@
 import { findFreePortRange } from '../../src/server/local-cluster/free-ports.ts';
 import type { RunningServer } from '../../test/support/servers/server-process.ts';
 import { awaitSettled, groups, startVersion } from '../suite/store-cluster.ts';
+import { startDistantNodes } from './distant-nodes.ts';
 import { startRegions } from './two-regions.ts';
 import type { Variant } from './variants.ts';
 
@@ -20,10 +21,14 @@ export const shapes = {
     return { ...server, urls: server.urls.slice(0, 1) };
   },
   'five nodes': (variant) => startNodes(variant, 5),
+  '50 ms between nodes': ({ program, cluster }) =>
+    startDistantNodes(program, { groups, ...cluster }).then(awaitSettled),
   workers: startWithWorkers,
   'two regions': withRegions('us'),
   'active-active': withRegions('any'),
 } satisfies Record<string, Shape>;
+
+export type ShapeName = keyof typeof shapes;
 
 function startNodes({ program, cluster }: Variant, nodes: number): Promise<RunningServer> {
   return startVersion(program, { nodes, settings: { groups, ...cluster } }).then(awaitSettled);

@@ -2,12 +2,15 @@
 
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 
 import { Redis } from 'ioredis';
 
 import type { Client, connect } from '../../src/client/client.ts';
+import { errorMessageOf } from '../../src/core/errors.ts';
 import { readCpuSeconds } from '../suite/process-stats.ts';
 import type { Load, Target } from './loads.ts';
 import { findLibrary } from './variants.ts';
@@ -28,14 +31,22 @@ export interface SweepOptions {
   readonly prepare?: NonNullable<Load['prepare']>;
   /** What a user of Redis would do instead, if the operation needs an interface that Redis lacks. */
   readonly onRedis?: Operation;
+  /** Whether the callers connect to the nodes in turn, instead of all to the first. */
+  readonly usesAllNodes?: boolean;
+  /** A small request that another connection repeats meanwhile. Its longest wait becomes a figure. */
+  readonly bystander?: Operation;
 }
+
+const [backoffMsMin, backoffMsMax, retriesMsMax] = [50, 1_000, 120_000];
+/** Keeps the bystander's share of the servers' CPU time small. */
+const bystanderPauseMs = 20;
 
 const clients = new WeakMap<Target, Client>();
 
 /** Runs the operation at least once for each caller. The first figure is the elapsed time divided by the number of operations. */
 export function swept(
   operation: Operation,
-  { callers = 1, prepare, onRedis = operation }: SweepOptions = {},
+  { callers = 1, prepare, onRedis = operation, usesAllNodes = false, bystander }: SweepOptions = {},
 ): Load {
   return {
     alsoOn: 'redis',
@@ -44,12 +55,12 @@ export function swept(
       const run = isRedis(target) ? onRedis : operation;
       const db = clients.get(target) ?? (await connectLibrary(target));
       clients.set(target, db);
-      const connections = Array.from(
-        { length: callers },
-        () => new Redis(`redis://${hostOf(target)}`, { enableReadyCheck: false }),
-      );
+      const open = (nodeIndex: number): Redis =>
+        new Redis(`redis://${hostOf(target, nodeIndex)}`, { enableReadyCheck: false });
+      const connections = Array.from({ length: callers }, (_, index) => open(usesAllNodes ? index : 0));
+      const ownConnection = open(0);
       try {
-        await Promise.all(connections.map((redis) => redis.ping()));
+        await Promise.all([...connections, ownConnection].map((redis) => redis.ping()));
         const readCpuMicros = (): number => 1e6 * (readCpuSeconds(target.server.pids) ?? NaN);
         const [startCpuMicros, startMs] = [readCpuMicros(), performance.now()];
         let count = 0;
@@ -59,13 +70,17 @@ export function swept(
             count++;
           } while (performance.now() < startMs + durationMs);
         };
-        await Promise.all(connections.map(repeat));
-        return {
+        const running = Promise.all(connections.map(repeat)).then(() => ({
           µs: (1_000 * (performance.now() - startMs)) / count,
           "servers' CPU µs": (readCpuMicros() - startCpuMicros) / count,
-        };
+        }));
+        if (bystander === undefined) return await running;
+        const request = (): Promise<unknown> =>
+          bystander({ target, index: callers, redis: ownConnection, db });
+        const [figures, longestMs] = await Promise.all([running, timeLongest(request, running)]);
+        return { ...figures, "bystander's longest ms": longestMs };
       } finally {
-        for (const redis of connections) redis.disconnect();
+        for (const redis of [...connections, ownConnection]) redis.disconnect();
       }
     },
   };
@@ -75,8 +90,23 @@ export function isRedis({ variant }: Target): boolean {
   return variant.name === 'redis';
 }
 
-export function hostOf({ server }: Target): string {
-  return server.urls[0]?.host ?? '';
+export function hostOf({ server: { urls } }: Target, nodeIndex = 0): string {
+  return urls[nodeIndex % urls.length]?.host ?? '';
+}
+
+/** Repeats an operation after each `BUSY`, with a random exponential backoff. Throws any other error, and the last `BUSY`. */
+export function retryingBusy(operation: Operation): Operation {
+  return async (caller) => {
+    const deadlineMs = performance.now() + retriesMsMax;
+    for (let backoffMs = backoffMsMin; ; backoffMs = Math.min(2 * backoffMs, backoffMsMax)) {
+      try {
+        return await operation(caller);
+      } catch (error) {
+        if (!errorMessageOf(error).startsWith('BUSY ') || performance.now() > deadlineMs) throw error;
+        await sleep(randomInt(backoffMs));
+      }
+    }
+  };
 }
 
 /** Runs the variant's command line, and resolves to its output. The compile cache spares it what the compiled package need not do either. */
@@ -93,6 +123,18 @@ export async function runProgram(target: Target, words: readonly string[], input
 /** A path that is removed with the target's server. */
 export function scratchPath({ server }: Target, name: string): string {
   return join(server.folder ?? assert.fail(), '..', name);
+}
+
+/** Repeats `request` until `running` settles, and resolves to the milliseconds that the slowest one took. */
+async function timeLongest(request: () => Promise<unknown>, running: Promise<unknown>): Promise<number> {
+  const hasSettled = Promise.allSettled([running]).then(() => true);
+  let longestMs = 0;
+  do {
+    const startMs = performance.now();
+    await request();
+    longestMs = Math.max(longestMs, performance.now() - startMs);
+  } while (!(await Promise.race([hasSettled, sleep(bystanderPauseMs, false)])));
+  return longestMs;
 }
 
 async function connectLibrary({ variant, server }: Target): Promise<Client> {

@@ -11,9 +11,11 @@ import { promisify } from 'node:util';
 import type { Redis } from 'ioredis';
 
 import { filledBy, usualKeys, type Load, type Target } from './loads.ts';
+import type { ShapeName } from './shapes.ts';
 import {
   hostOf,
   isRedis,
+  retryingBusy,
   runProgram,
   scratchPath,
   swept,
@@ -39,6 +41,9 @@ const fillKeys = filledBy(usualKeys, (redis, numbers) =>
 const withKeys = { prepare: fillKeys };
 const get: Operation = (caller) => caller.redis.get(drawKey(caller));
 const set: Operation = (caller) => caller.redis.set(drawKey(caller), value);
+const mgetOfHundred: Operation = (caller) => caller.redis.mget(drawKeys(caller));
+const msetOfHundred: Operation = (caller) =>
+  caller.redis.mset(drawKeys(caller).flatMap((key) => [key, value]));
 let serial = 0;
 
 export const sweepLoads: Readonly<Record<string, Load>> = Object.fromEntries([
@@ -48,6 +53,8 @@ export const sweepLoads: Readonly<Record<string, Load>> = Object.fromEntries([
   ...listStringRows('1 MB', 1_000_000),
   ...listHttpRows(),
   ...listProgramRows(),
+  ...onShape('three nodes', 'wide', listWideRows(32)),
+  ...onShape('50 ms between nodes', 'distant', [...listRoundTripRows(), ...listWideRows(8)]),
 ]);
 
 function listKeyRows(): readonly Row[] {
@@ -61,11 +68,8 @@ function listKeyRows(): readonly Row[] {
     ['SET ×16', swept(set, { ...many, ...withKeys })],
     commands('INCR', 'INCR n:#', many),
     commands('SET EX, TTL', `SET e:# ${value} EX 600; TTL e:#`, many),
-    ['MGET of 100', swept((caller) => caller.redis.mget(drawKeys(caller)), withKeys)],
-    [
-      'MSET of 100',
-      swept((caller) => caller.redis.mset(drawKeys(caller).flatMap((key) => [key, value])), withKeys),
-    ],
+    ['MGET of 100', swept(mgetOfHundred, withKeys)],
+    ['MSET of 100', swept(msetOfHundred, withKeys)],
     commands('MULTI of 3 keys', 'MULTI; INCR t:#; INCR t:#; INCR t:#; EXEC', many),
     commands('MULTI of 3 keys in a group', 'MULTI; INCR {t}:#; INCR {t}:#; INCR {t}:#; EXEC', many),
     [
@@ -161,7 +165,7 @@ function listHttpRows(): readonly Row[] {
   const strlen: Operation = (caller) => caller.redis.strlen(drawKey(caller));
   const getOrCommand: Operation = (caller) =>
     randomInt(10) === 0 ? caller.db.command('STRLEN', drawKey(caller)) : caller.db.get(drawKey(caller));
-  const readMany = { ...like((caller) => caller.redis.mget(drawKeys(caller))), callers: 1 };
+  const readMany = { ...like(mgetOfHundred), callers: 1 };
   return [
     ['library get ×16', swept((caller) => caller.db.get(drawKey(caller)), like(get))],
     ['library put ×16', swept((caller) => caller.db.put(drawKey(caller), value), like(set))],
@@ -221,6 +225,57 @@ function listProgramRows(): readonly Row[] {
     // Last, because its new keys would slow the listings.
     ['import of 20,000 keys', swept(importNew, { prepare: saveKeys, onRedis: writeAll })],
   ];
+}
+
+/** Concurrent commands on many keys, through all nodes. Each caller writes 1,000 keys of its own, or 100 that all share. */
+function listWideRows(callers: number): readonly Row[] {
+  const listKeys = (prefix: string, count: number): string[] =>
+    listNumbers(count).map((number) => `${prefix}:${number}`);
+  const ownKeys = ({ target, index }: Caller): string[] =>
+    listKeys(`own${index}`, Math.min(1_000, target.keysMax));
+  const sharedKeys = (): string[] => listKeys('shared', 100);
+  const mset = (keysOf: (caller: Caller) => readonly string[]): Operation =>
+    retryingBusy((caller) => caller.redis.mset(keysOf(caller).flatMap((key) => [key, value])));
+  const mget = (keysOf: (caller: Caller) => string[]): Operation =>
+    retryingBusy((caller) => caller.redis.mget(keysOf(caller)));
+  const del = retryingBusy((caller) => caller.redis.del(ownKeys(caller)));
+  const bystander = retryingBusy(({ redis }) => redis.set('bystander', value));
+  const row = (name: string, operation: Operation, options: SweepOptions = {}): Row => [
+    `${name} ×${options.callers ?? callers}`,
+    swept(operation, { callers, usesAllNodes: true, bystander, ...options }),
+  ];
+  const readKeys = ({ target, index }: Caller): string[] =>
+    listNumbers(Math.min(1_000, target.keysMax)).map(
+      (number) => `k:${(1_000 * index + number) % Math.min(usualKeys, target.keysMax)}`,
+    );
+  return [
+    row('MGET of 1,000', mget(readKeys), withKeys),
+    row('MSET of 1,000', mset(ownKeys)),
+    row('MSET, DEL of 1,000', (caller) => mset(ownKeys)(caller).then(() => del(caller))),
+    row('MSET of the same 100', mset(sharedKeys), { callers: 6 }),
+    row(
+      'MSET, MGET of the same 100',
+      (caller) => mset(sharedKeys)(caller).then(() => mget(sharedKeys)(caller)),
+      { callers: 6 },
+    ),
+  ];
+}
+
+/** One caller each, so that the time between distant nodes shows how many round trips a request takes. */
+function listRoundTripRows(): readonly Row[] {
+  return [
+    ['GET', swept(get, withKeys)],
+    ['SET', swept(set, withKeys)],
+    commands('INCR', 'INCR n:#'),
+    commands('MULTI of 3 keys', 'MULTI; INCR t:#; INCR t:#; INCR t:#; EXEC'),
+    ['MGET of 100', swept(mgetOfHundred, withKeys)],
+    ['MSET of 100', swept(msetOfHundred, withKeys)],
+  ];
+}
+
+/** Moves rows to another shape. The prefix keeps their names unique, and lets `--only` select them. */
+function onShape(shape: ShapeName, prefix: string, rows: readonly Row[]): readonly Row[] {
+  return rows.map(([name, load]) => [`${prefix} ${name}`, { ...load, shape }]);
 }
 
 /** A pipeline of Redis commands, separated by semicolons. Each `#` becomes a random number below `range`. */
