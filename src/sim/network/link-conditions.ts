@@ -23,6 +23,21 @@ export const healthyLink: LinkConditions = {
   refusePerMillion: 0,
 };
 
+/** The round trip between nodes in different cities. Code that takes a round trip per key or per retry shows only at such a distance. */
+export const distantRoundTripMicros = 50_000;
+
+/** Moves the ends of a link apart, so that no round trip is shorter than `roundTripMicros`. The jitter stays the same. */
+export function withRoundTrip(conditions: LinkConditions, roundTripMicros: number): LinkConditions {
+  const delayMicrosMin = Math.max(healthyLink.delayMicrosMin, roundTripMicros / 2);
+  const jitterMicros = conditions.delayMicrosMax - conditions.delayMicrosMin;
+  return { ...conditions, delayMicrosMin, delayMicrosMax: delayMicrosMin + jitterMicros };
+}
+
+/** A healthy link over the same distance. */
+export function withoutLinkFaults({ delayMicrosMin }: LinkConditions): LinkConditions {
+  return withRoundTrip(healthyLink, 2 * delayMicrosMin);
+}
+
 /**
  * What a network partition does to frames: `drop` discards them, and `hold` delivers them after the partition heals, like TCP
  * retransmission.

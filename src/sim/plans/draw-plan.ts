@@ -2,7 +2,12 @@
 
 import { defaultTiming, type Durability, type QuorumSettings } from '../../core/config.ts';
 import { typicalDisk } from '../disk/disk-latency.ts';
-import { healthyLink, type LinkConditions } from '../network/link-conditions.ts';
+import {
+  distantRoundTripMicros,
+  healthyLink,
+  withRoundTrip,
+  type LinkConditions,
+} from '../network/link-conditions.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { drawFaults } from './fault-kinds.ts';
 import { unreliableNodesMax, type SwarmPlan, type Workload } from './swarm-plan.ts';
@@ -133,7 +138,7 @@ function drawWorkload(random: SimRandom): Workload {
 
 function drawLinkConditions(random: SimRandom): LinkConditions {
   const rateOrZero = (perMillion: number): number => (random.below(2) === 0 ? perMillion : 0);
-  return {
+  const conditions = {
     delayMicrosMin: healthyLink.delayMicrosMin,
     delayMicrosMax: random.pick([500, 5_000, 60_000]),
     lossPerMillion: rateOrZero(random.pick([5_000, 50_000, 200_000])),
@@ -141,4 +146,7 @@ function drawLinkConditions(random: SimRandom): LinkConditions {
     reorderPerMillion: rateOrZero(100_000),
     refusePerMillion: rateOrZero(10_000),
   };
+  return random.fork('distance').below(8) === 0
+    ? withRoundTrip(conditions, distantRoundTripMicros)
+    : conditions;
 }
