@@ -20,6 +20,7 @@ import { healthyPipelines, pipelines } from '../../src/sim/scenarios/pipelines.t
 import { regions } from '../../src/sim/scenarios/regions.ts';
 import { sickNodes } from '../../src/sim/scenarios/sick-nodes.ts';
 import { sleepingMachines } from '../../src/sim/scenarios/sleeping-machines.ts';
+import { wideCommands } from '../../src/sim/scenarios/wide-commands.ts';
 
 const { values } = parseArgs({
   options: {
@@ -37,6 +38,7 @@ const names = [
   sleepingMachines,
   jobQueues,
   healthyJobQueues,
+  wideCommands,
   mixedWrites,
   longOutage,
   regions,

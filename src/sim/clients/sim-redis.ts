@@ -19,7 +19,7 @@ import type { StoreErrorInjector } from './store-error-injector.ts';
 /** Fixed, so that a run does not depend on the memory of the real machine. */
 const memory = { heapBytes: 2 ** 32, totalBytes: 2 ** 33 };
 const budgetLimits = computeReplyLimits(memory);
-const valueBytesMax = 1 << 20;
+export const valueBytesMax = 1 << 20;
 /** The longest wait is that of a request whose forwarding to another worker was lost. Later requests of its connection run afterwards. */
 const releaseTimeoutMicros = 1_000 * regionLimits.forwardTimeoutMs + 30_000_000;
 const releasePollMicros = 100_000;

@@ -40,7 +40,7 @@ const expectations: readonly Expectation[] = [
   ],
 ];
 
-/** The pipeline, job-queue and hung-disk scenarios choose their own cluster and workload. */
+/** The pipeline, job-queue, wide-command and hung-disk scenarios choose their own cluster and workload. */
 const pipelineExpectations: readonly Expectation[] = [
   ...[3, 5].flatMap((count) =>
     [1, 2].map((workers): Expectation => [
@@ -56,11 +56,11 @@ const byScenario = Map.groupBy(plans, ({ scenario }) => scenario);
 
 for (const { name } of scenarios) {
   test(`seeds draw ${name} with every kind of cluster and workload that it supports`, () => {
-    const expected = /pipelines|job-queues|hung-disks|sick-nodes|sleeping-machines/.test(name)
+    const expected = /pipelines|job-queues|wide-commands|hung-disks|sick-nodes|sleeping-machines/.test(name)
       ? pipelineExpectations
       : expectations;
     const missing = expected
-      .filter(([what]) => !name.endsWith('job-queues') || what !== '5 nodes of 2 workers')
+      .filter(([what]) => !/job-queues|wide-commands/.test(name) || what !== '5 nodes of 2 workers')
       .filter(([, isDrawn]) => byScenario.get(name)?.some(isDrawn) !== true);
     assert.deepEqual(
       missing.map(([what]) => what),

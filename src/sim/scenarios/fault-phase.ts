@@ -13,6 +13,9 @@ export const startTimeoutMicros = 30_000_000;
 /** How long to wait after the last fault, so that any node that was starting on a failing disk has reported its failure. */
 export const settleMicros = 2_000_000;
 
+/** A crash that is armed at the start of a burst happens within this many sends and disk operations, and so among its requests. */
+const crashOperationsMax = 150;
+
 export interface ScenarioContext {
   readonly world: World;
   readonly cluster: SimCluster;
@@ -49,6 +52,13 @@ export async function runWithFaults(context: ScenarioContext, work: () => Promis
   if (plan.faults.clockSteps || plan.faults.clockStepsOfAll) skipPastClockSteps(world, cluster);
   cluster.failedStarts.length = 0;
   return faultCount;
+}
+
+/** Makes a random node crash in the middle of the burst of requests that the caller is about to send. */
+export function armCrashInBurst(cluster: SimCluster, random: SimRandom): void {
+  random
+    .pick(cluster.nodes)
+    .armCrash(random.between(1, crashOperationsMax), { kind: 'killed', unsynced: 'lose' });
 }
 
 export function toViolations(guarantee: string, errors: readonly string[]): Violation[] {

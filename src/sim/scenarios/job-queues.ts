@@ -14,8 +14,8 @@ import { latencyMicrosMax } from '../clients/sim-client.ts';
 import { SimRedis } from '../clients/sim-redis.ts';
 import { createPlannedCluster } from '../plans/planned-cluster.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
-import { runWithFaults, toViolations, type ScenarioContext } from './fault-phase.ts';
-import { crashOperationsMax, healthyPipelines, pipelines, startCluster } from './pipelines.ts';
+import { armCrashInBurst, runWithFaults, toViolations, type ScenarioContext } from './fault-phase.ts';
+import { healthyPipelines, pipelines, startCluster } from './pipelines.ts';
 import { awaitQuiescence } from './quiescence.ts';
 import { retryWithoutLoss } from './retry-without-loss.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
@@ -103,10 +103,7 @@ async function sendBursts(
   const random = world.random.fork('bursts');
   for (let burst = 0; burst < operationsPerClient; burst++) {
     await world.sleep(random.between(0, 2 * pauseMicrosMax));
-    if (plan.faults.armedCrashes)
-      random
-        .pick(cluster.nodes)
-        .armCrash(random.between(1, crashOperationsMax), { kind: 'killed', unsynced: 'lose' });
+    if (plan.faults.armedCrashes) armCrashInBurst(cluster, random);
     const load = { clientCount: random.pick([1, clients, clients]), requestCount: clients };
     await Promise.all([workload.send('add', load), workload.send('take', load)]);
   }

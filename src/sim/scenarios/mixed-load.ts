@@ -176,13 +176,16 @@ export function connectClients(
     readonly storeErrors?: StoreErrorInjector;
     readonly randomLabel?: string;
     readonly skipsDownNodes?: boolean;
+    /** How long a Redis client waits for its replies. */
+    readonly timeoutMicros?: number;
   },
-): MixedCluster {
+): MixedCluster & { readonly frontends: SimRedis } {
   const {
     changesMembership = false,
     storeErrors,
     randomLabel = 'mixed clients',
     skipsDownNodes = false,
+    timeoutMicros = defaultTimeoutMicros,
   } = options;
   const random = world.random.fork(randomLabel);
   const pickNode = (): SimNode => {
@@ -198,6 +201,7 @@ export function connectClients(
   });
   const mayLoseDisk = changesMembership || canLoseDurableData(plan);
   return {
+    frontends,
     quorum: plan.quorum,
     isSloppy: changesMembership ? plan.quorumMode === 'sloppy' : isSloppy(plan),
     nowMicros: () => world.scheduler.nowMicros,
@@ -209,7 +213,7 @@ export function connectClients(
         await world.sleep(latencyMicrosMax);
         return { error: 'TRYAGAIN not sent' };
       }
-      const cancelTimeout = world.scheduler.after(defaultTimeoutMicros, () => connection.close());
+      const cancelTimeout = world.scheduler.after(timeoutMicros, () => connection.close());
       const replies = await connection.pipeline(commands);
       cancelTimeout();
       connection.close();

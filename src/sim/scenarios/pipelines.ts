@@ -20,15 +20,19 @@ import { healthyLink } from '../network/link-conditions.ts';
 import { noFaults } from '../plans/fault-kinds.ts';
 import { createPlannedCluster } from '../plans/planned-cluster.ts';
 import { withMajorityReads, type SwarmPlan } from '../plans/swarm-plan.ts';
-import { runWithFaults, startTimeoutMicros, toViolations, type ScenarioContext } from './fault-phase.ts';
+import {
+  armCrashInBurst,
+  runWithFaults,
+  startTimeoutMicros,
+  toViolations,
+  type ScenarioContext,
+} from './fault-phase.ts';
 import { awaitQuiescence } from './quiescence.ts';
 import { retryWithoutLoss } from './retry-without-loss.ts';
 import type { Scenario, ScenarioReport, ScenarioRun } from './scenario.ts';
 
 /** About how many requests a writer sends in one burst. */
 const requestsPerBurst = 15;
-/** A crash that is armed at the start of a burst happens within this many sends and disk operations, and so among its requests. */
-export const crashOperationsMax = 150;
 
 export const pipelines: Scenario = {
   name: 'pipelines',
@@ -123,10 +127,7 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
     for (let sent = 0; sent < plan.workload.operationsPerClient; sent += requestsPerBurst) {
       await world.sleep(random.between(0, plan.workload.pauseMicrosMax));
       storeErrors.isEnabled = plan.faults.storeErrors && random.below(3) === 0;
-      if (plan.faults.armedCrashes && random.below(2) === 0)
-        random
-          .pick(cluster.nodes)
-          .armCrash(random.between(1, crashOperationsMax), { kind: 'killed', unsynced: 'lose' });
+      if (plan.faults.armedCrashes && random.below(2) === 0) armCrashInBurst(cluster, random);
       await workload.sendBurst();
     }
     storeErrors.isEnabled = false;

@@ -23,6 +23,7 @@ import { siblings } from './siblings.ts';
 import { sickNodes } from './sick-nodes.ts';
 import { sleepingMachines } from './sleeping-machines.ts';
 import { smallDisks } from './small-disks.ts';
+import { wideCommands } from './wide-commands.ts';
 
 /**
  * The list is tried in order: each scenario is picked with a probability of 1/`oneIn`, and the first one picked is run. Each draw uses its
@@ -40,6 +41,7 @@ const choices: readonly {
   { scenario: sleepingMachines, oneIn: 32, randomLabel: 'waking' },
   { scenario: jobQueues, oneIn: 32, randomLabel: 'job queues' },
   { scenario: healthyJobQueues, oneIn: 32, randomLabel: 'healthy job queues' },
+  { scenario: wideCommands, oneIn: 24, randomLabel: 'wide commands' },
   { scenario: longOutage, oneIn: 12, randomLabel: 'long outage' },
   { scenario: partialFailover, oneIn: 24, randomLabel: 'partial failover' },
   { scenario: homeRequests, oneIn: 24, randomLabel: 'home requests' },
