@@ -95,12 +95,14 @@ export function hostOf({ server: { urls } }: Target, nodeIndex = 0): string {
 }
 
 /** Repeats an operation after each `BUSY`, with a random exponential backoff. Throws any other error, and the last `BUSY`. */
-export function retryingBusy(operation: Operation): Operation {
-  return async (caller) => {
+export function retryingBusy<Args extends readonly unknown[]>(
+  operation: (...args: Args) => Promise<unknown>,
+): (...args: Args) => Promise<unknown> {
+  return async (...args) => {
     const deadlineMs = performance.now() + retriesMsMax;
     for (let backoffMs = backoffMsMin; ; backoffMs = Math.min(2 * backoffMs, backoffMsMax)) {
       try {
-        return await operation(caller);
+        return await operation(...args);
       } catch (error) {
         if (!errorMessageOf(error).startsWith('BUSY ') || performance.now() > deadlineMs) throw error;
         await sleep(randomInt(backoffMs));

@@ -32,10 +32,14 @@ const many = { callers: 16 };
 const listNumbers = (count: number): number[] => Array.from({ length: count }, (_, index) => index);
 const drawKey = ({ target }: Caller): string => `k:${randomInt(Math.min(usualKeys, target.keysMax))}`;
 const drawKeys = (caller: Caller): string[] => [...new Set(listNumbers(100).map(() => drawKey(caller)))];
-const fillKeys = filledBy(usualKeys, (redis, numbers) =>
-  pipeline(
-    redis,
-    numbers.map((number) => ['SET', `k:${number}`, value]),
+/** New nodes that are far apart may not admit a thousand writes in time. */
+const fillKeys = filledBy(
+  usualKeys,
+  retryingBusy((redis: Redis, numbers: readonly number[]) =>
+    pipeline(
+      redis,
+      numbers.map((number) => ['SET', `k:${number}`, value]),
+    ),
   ),
 );
 const withKeys = { prepare: fillKeys };
@@ -238,8 +242,8 @@ function listWideRows(callers: number): readonly Row[] {
     retryingBusy((caller) => caller.redis.mset(keysOf(caller).flatMap((key) => [key, value])));
   const mget = (keysOf: (caller: Caller) => string[]): Operation =>
     retryingBusy((caller) => caller.redis.mget(keysOf(caller)));
-  const del = retryingBusy((caller) => caller.redis.del(ownKeys(caller)));
-  const bystander = retryingBusy(({ redis }) => redis.set('bystander', value));
+  const del = retryingBusy((caller: Caller) => caller.redis.del(ownKeys(caller)));
+  const bystander = retryingBusy(({ redis }: Caller) => redis.set('bystander', value));
   const row = (name: string, operation: Operation, options: SweepOptions = {}): Row => [
     `${name} ×${options.callers ?? callers}`,
     swept(operation, { callers, usesAllNodes: true, bystander, ...options }),
