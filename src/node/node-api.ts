@@ -368,6 +368,8 @@ export interface UpdateApi {
 export interface AdmissionApi {
   /** The client requests in flight and queued, and the concurrency limit. */
   admission(): AdmissionStatus;
+  /** Returns a refusal if the queue for updates of this many records is full. It costs much less than an update that is refused. */
+  refuseWideUpdate(recordCount: number): Refusal | undefined;
   /** True if so many requests are queued that frontends should stop reading from connections with a pending request. */
   readonly isSaturated: boolean;
   /** Calls `listener` with the number of stalls (process pauses and long waits for the disk): once immediately, and again after each stall. */

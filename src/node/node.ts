@@ -334,6 +334,8 @@ export class DynamoNode implements NodeApi {
   readonly branches: NodeApi['branches'] = (options) =>
     this.#pipeline.groups.branches(this.#epochState.nodeContext, options);
 
+  readonly refuseWideUpdate: NodeApi['refuseWideUpdate'] = (count) =>
+    this.#pipeline.coordinator.refuseWideUpdate(count);
   readonly admission: NodeApi['admission'] = () => this.#pipeline.coordinator.gate.status;
 
   get isSaturated(): boolean {

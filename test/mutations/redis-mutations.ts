@@ -230,7 +230,7 @@ export const redisMutations: readonly Mutation[] = [
     name: 'large-values-are-not-read-at-once',
     guarantee: 'a command that would replace too many bytes does not load them',
     file: 'src/redis/engine/run-call.ts',
-    find: 'checkOldValues(session, plan.keys) : undefined',
+    find: 'refuseEarly(session, plan.keys) : undefined',
     replace: 'undefined : undefined',
     tests: ['test/simulation/command-admission.test.ts'],
   },

@@ -155,7 +155,7 @@ async function runAtomicallyOrByKey(
 ): Promise<Reply> {
   const isDelete = call.command.deletesKeys === true;
   const reply =
-    (plan.kind === 'update' ? checkOldValues(session, plan.keys) : undefined) ??
+    (plan.kind === 'update' ? refuseEarly(session, plan.keys) : undefined) ??
     (await runAsOperation(session, call, plan, meter).catch(errorToReply));
   if (hasErrorCode(reply, isDelete ? unfitDeleteCodes : unreadableCodes)) {
     const context = { meter: new OperationMeter(session, request), request, blockingMode: undefined };
@@ -165,9 +165,15 @@ async function runAtomicallyOrByKey(
   return { ...reply, text: `${reply.text}. ${splitAdvice}` };
 }
 
-/** Refuses a transaction whose old values are too large. It judges by this node's copies, because the round would first load them all. */
-function checkOldValues(session: Session, keys: readonly Buffer[]): Reply | undefined {
+/**
+ * Refuses a transaction before the node spends time on it: if its queue is full, or if its old values are too large. It judges those by this
+ * node's copies, because the round would first load them all.
+ */
+function refuseEarly(session: Session, keys: readonly Buffer[]): Reply | undefined {
   const { node, server } = session;
+  const overload = node.refuseWideUpdate(keys.length);
+  if (overload !== undefined)
+    return toRefusalReply(errorReply(formatStoreError(overload.code, overload.message)));
   const validate = (someKeys: readonly Buffer[]): Refusal | undefined => {
     const sizes = someKeys.map((key) => node.localRecordBytes(session.toStoredKey(key)) ?? 0);
     return validateWrittenBytes(

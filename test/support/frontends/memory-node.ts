@@ -328,6 +328,10 @@ export class MemoryNode implements NodeApi {
     return false;
   }
 
+  refuseWideUpdate(): undefined {
+    return undefined;
+  }
+
   localRecordBytes(_key: Uint8Array): number | undefined {
     return undefined;
   }

@@ -83,6 +83,15 @@ export class WorkLimiter {
     return this.#classes.reduce((sum, { waiters }) => sum + waiters.size, 0);
   }
 
+  /** Returns true, and counts a refusal, if the queue has no room for this work. */
+  refuseIfFull(work: Work): boolean {
+    const cost = this.#costOf(work);
+    const sizeClass = this.#classOf(cost);
+    const isFull = sizeClass.waiters.size > 0 && sizeClass.queuedCost + cost > workQueuedMax;
+    if (isFull) this.#observer.count('admission.refused.full');
+    return isFull;
+  }
+
   /** Returns a promise only if the command has to wait. A permit must be passed to `release` once. */
   acquire(
     work: Work,
@@ -91,10 +100,7 @@ export class WorkLimiter {
     const cost = this.#costOf(work);
     const sizeClass = this.#classOf(cost);
     if (sizeClass.waiters.size === 0 && sizeClass.hasRoomFor(cost)) return sizeClass.add({ cost });
-    if (sizeClass.waiters.size > 0 && sizeClass.queuedCost + cost > workQueuedMax) {
-      this.#observer.count('admission.refused.full');
-      return 'too-much-work';
-    }
+    if (this.refuseIfFull(work)) return 'too-much-work';
     this.#observer.count('admission.queued');
     return new Promise((resolve) => {
       const cancelTimer = this.#clock.startTimer(waitMsMax, () => {

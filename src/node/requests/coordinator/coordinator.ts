@@ -225,6 +225,14 @@ export class Coordinator implements ClientRequests {
     return admission.then(toResult);
   }
 
+  /** See `NodeApi.refuseWideUpdate`. */
+  refuseWideUpdate(records: number): Refusal | undefined {
+    const isFull =
+      records <= replicaLimits.recordsPerTransaction &&
+      this.workLimiters.write.refuseIfFull({ records, bytes: 0 });
+    return isFull ? this.#refusals['too-much-work'] : undefined;
+  }
+
   /** Admits a read of several records, and runs it. The reads that it sends must have the option `isAdmitted`. */
   async runWideRead<Result>(
     work: Work,
