@@ -27,7 +27,7 @@ export const wideCommandMutations: readonly Mutation[] = [
     name: 'undeclared-keys-are-admitted',
     guarantee: 'a script that finds many keys is admitted by their number',
     file: 'src/node/consensus/decide.ts',
-    find: 'for (const update of updates) if (!admitGrowth(update, 0)) return emptyProposal;',
+    find: 'for (const update of updates) if (!admitGrowth(update, growth)) return emptyProposal;',
     replace: '',
     tests: admission,
   },

@@ -137,7 +137,7 @@ export class AtomicUpdates implements Consensus {
       }),
       leases: this.#leases,
       stallDetector: coordinator.stallDetector,
-      admitGrowth: (update, bytes) => this.#admission.admitGrowth(update, bytes),
+      admitGrowth: (update, growth) => this.#admission.admitGrowth(update, growth),
       read: (key) => this.#read(key),
       validateKey: (key) => validateUpdateHome(homes.getHome(key)) ?? validateNotReserved(key),
     };

@@ -198,7 +198,8 @@ class Decider {
     else if (this.#elapsedMs >= slowMsMin) batch.onSlow('slow-round');
     if (proposal === undefined) return undefined;
     // An update that must be admitted again leaves the batch. The others run again without it.
-    for (const update of updates) if (!admitGrowth(update, 0)) return emptyProposal;
+    const growth = { isUnfinished: proposal === 'unfinished' };
+    for (const update of updates) if (!admitGrowth(update, growth)) return emptyProposal;
     const discoverer = this.#findDiscoverer(updates, proposal);
     if (discoverer !== undefined) return this.#continueDiscovery(updates, discoverer);
     if (proposal === 'unfinished') return this.#resume(updates);
@@ -221,7 +222,7 @@ class Decider {
     return updates.every(({ update }) => {
       const usedRecords = largeRecords.filter(({ roundRecord }) => update.uses(roundRecord.key));
       const bytes = usedRecords.reduce((sum, record) => sum + sizeOf(record), 0);
-      return this.#context.admitGrowth(update, bytes);
+      return this.#context.admitGrowth(update, { bytes });
     });
   }
 

@@ -22,11 +22,19 @@ export interface RoundOptions extends Pick<UpdateContext, 'describeReplicas'> {
   readonly leases: KeyLeases;
   readonly stallDetector: Pick<StallDetector, 'watchSave' | 'dropIfAbandoned'>;
   /** See `UpdateAdmission.admitGrowth`. */
-  readonly admitGrowth: (update: PendingUpdate, bytes: number) => boolean;
+  readonly admitGrowth: (update: PendingUpdate, growth: Growth) => boolean;
   /** Reads a record from a majority of its replicas. */
   readonly read: (key: NamedKey) => Promise<ReadOutcome>;
   /** Returns an error if clients can't update this record in this region. */
   readonly validateKey: (key: NamedKey) => Refusal | undefined;
+}
+
+/** What a round has learnt about an update, besides its keys. */
+export interface Growth {
+  /** The size of its old and new values. */
+  readonly bytes?: number;
+  /** Whether its function has paused, and so may find more keys. */
+  readonly isUnfinished?: boolean;
 }
 
 /**

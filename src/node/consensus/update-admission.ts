@@ -7,6 +7,7 @@
  */
 
 import type { NodeContext } from '../node-context.ts';
+import type { Growth } from './round-types.ts';
 import { notSampled } from '../requests/admission/admission-gate.ts';
 import { estimateWork, type Work, type WorkPermit } from '../requests/admission/work-limiter.ts';
 import type { MultiKeyUpdateRequest, UpdateOutcome } from '../requests/api/update-request.ts';
@@ -43,6 +44,9 @@ interface ClientUpdate {
 
 /** The fraction of its timeout that a request may spend waiting at the gate. */
 const admissionWaitFraction = 0.5;
+
+/** A function that is still finding keys queues for this many times those so far. Each admission that is too small costs another run. */
+const unfinishedFactor = 4;
 
 /** No client sees this refusal. */
 const outgrownRefusal = { code: 'OVERLOADED', message: 'the update has outgrown its admission' } as const;
@@ -85,20 +89,20 @@ export class UpdateAdmission {
   }
 
   /**
-   * Covers the records that a running update has found so far, and `bytes` of values. Returns false if the update has left its round to be
+   * Covers the records that a running update has found so far, and its values. Returns false if the update has left its round to be
    * admitted again. An update with an earlier attempt stays, because it must soon learn the outcome of that attempt (P4).
    */
-  admitGrowth(update: PendingUpdate, bytes: number): boolean {
+  admitGrowth(update: PendingUpdate, { bytes = 0, isUnfinished = false }: Growth): boolean {
     const records = update.records.length + (update.missingKeys?.size ?? 0);
     // The round refuses an update with too many records.
     if (records === 1 || records > replicaLimits.recordsPerTransaction) return true;
     if (update.purpose !== 'request' || update.isSettled) return true;
-    const work = { records, bytes };
-    const permit = this.#options.coordinator.workLimiters.write.tryGrow(update.permit, work);
+    const permit = this.#options.coordinator.workLimiters.write.tryGrow(update.permit, { records, bytes });
     update.permit = permit ?? update.permit;
     if (permit !== undefined || update.wasAttempted) return true;
     update.addMissingKeys();
-    update.outgrownWork = work;
+    const likelyRecords = Math.min(unfinishedFactor * records, replicaLimits.recordsPerTransaction);
+    update.outgrownWork = { records: isUnfinished ? likelyRecords : records, bytes, isMeasured: true };
     update.fail(outgrownRefusal);
     return false;
   }

@@ -52,6 +52,12 @@ test('a smaller command does not wait for wide ones, and a wide one is refused a
   for (let cost = 0; cost <= workQueuedMax; cost += workBudget)
     assert.notEqual(commands.acquire(workBudget), 'too-much-work');
   assert.equal(commands.acquire(1_000), 'too-much-work');
+  assert.ok(
+    commands.limiter.acquire(
+      { records: 1_000, bytes: 0, isMeasured: true },
+      { client: undefined, waitMsMax },
+    ) instanceof Promise,
+  );
   commands.start(100);
   commands.start(3);
 });

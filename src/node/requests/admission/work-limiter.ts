@@ -20,6 +20,8 @@ export interface Work {
   readonly records: number;
   /** The size of the values that the command holds. For a transaction, these are the old and the new ones. */
   readonly bytes: number;
+  /** True if the command had to run to learn its size. It is queued even if the queue is full, because each retry would run it again. */
+  readonly isMeasured?: boolean;
 }
 
 /** An admitted command's share of a budget. Only the limiter changes it. */
@@ -100,7 +102,7 @@ export class WorkLimiter {
     const cost = this.#costOf(work);
     const sizeClass = this.#classOf(cost);
     if (sizeClass.waiters.size === 0 && sizeClass.hasRoomFor(cost)) return sizeClass.add({ cost });
-    if (this.refuseIfFull(work)) return 'too-much-work';
+    if (work.isMeasured !== true && this.refuseIfFull(work)) return 'too-much-work';
     this.#observer.count('admission.queued');
     return new Promise((resolve) => {
       const cancelTimer = this.#clock.startTimer(waitMsMax, () => {
