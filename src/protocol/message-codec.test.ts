@@ -326,7 +326,6 @@ const statuses = fc
     wallMs: wallTimes,
     isAuthoritative: fc.boolean(),
     isWritable: fc.boolean(),
-    supportsPubSub: fc.boolean(),
     epoch: uint32,
     partitionsToFetch: uint32,
     recordsToHandOff: uint32,

@@ -16,7 +16,7 @@
  *   pong (129)    optional hash · optional status (only after a hash)
  *   hash          Merkle hash of the partitions that both nodes own: u32 high · u32 low · u32 count
  *   status        u48 system time in ms · u8 flags: 1 `isAuthoritative`, 2 `isWritable`, 4 the hash is only
- *                 padding, 8 `supportsPubSub`, 16 `isNew`, 32 `isMovingHomes`, 64 `isRegionUnreachable`, 128 `hasSlowDisk`
+ *                 padding, 8 unused, 16 `isNew`, 32 `isMovingHomes`, 64 `isRegionUnreachable`, 128 `hasSlowDisk`
  *                 (a node ignores flags that it doesn't know) · u32 its epoch · u32 partitions to fetch ·
  *                 u32 records to hand over · optionally `lag` or `parts` (told apart by their length)
  *   lag           replication lag behind another region: u32 ms · u32 number of lagging partitions
@@ -190,13 +190,11 @@ function encodePong(header: MessageHeader, { sharedHash, status }: Pong): Uint8A
   const writer = beginFrame(header, kinds.pong, bytes);
   rangeHashField.write(writer, sharedHash ?? emptyRangeHash);
   if (status === undefined) return writer.output;
-  const { wallMs, isAuthoritative, isWritable, supportsPubSub, epoch, partitionsToFetch, recordsToHandOff } =
-    status;
+  const { wallMs, isAuthoritative, isWritable, epoch, partitionsToFetch, recordsToHandOff } = status;
   const flags =
     Number(isAuthoritative) |
     (Number(isWritable) << 1) |
     (Number(sharedHash === undefined) << 2) |
-    (Number(supportsPubSub) << 3) |
     (Number(status.isNew === true) << 4) |
     (Number(status.isMovingHomes === true) << 5) |
     (Number(status.isRegionUnreachable === true) << 6) |
@@ -281,7 +279,6 @@ function decodePong(bytes: Uint8Array): Pong {
     wallMs,
     isAuthoritative: (flags & 1) !== 0,
     isWritable: (flags & 2) !== 0,
-    supportsPubSub: (flags & 8) !== 0,
     epoch: reader.uint32(),
     partitionsToFetch: reader.uint32(),
     recordsToHandOff: reader.uint32(),

@@ -156,7 +156,6 @@ export class StatusReporter implements StatusApi {
       partitionsToFetch: epochState.authority.partitionsToFetch,
       recordsToHandOff: countRecordsToHandOver(epochState, this.#dependencies.membership().record, store),
       isAuthoritative: epochState.authority.isFullyAuthoritative,
-      supportsPubSub: true,
       ...(this.#dependencies.liveness.isClusterNew ? { isNew: true } : {}),
       ...buildStorageFlags(store),
       ...(this.#dependencies.diskWatchdog.isStalled ? { hasSlowDisk: true } : {}),
