@@ -43,6 +43,16 @@ test('only the surroundings of the keys that a replica lacks are listed, and ove
     assert.ok(work.fetchedTokens < 200, `${work.fetchedTokens} tokens were fetched`);
   }));
 
+test('a count that lists keys stops once its client has given up [slow]', () =>
+  withCountStage({}, async (stage) => {
+    await stage.write(named(3_000, (n) => `a:${n}`));
+    // The indexes know no hash slots.
+    const request = { scope: { prefixes: [bytes('')], excludedPrefixes: [] }, slots: { has: () => true } };
+    const count = async (isDisconnected: boolean): Promise<string> =>
+      (await stage.harness.node(1).countKeys({ ...request, client: { isDisconnected } })).kind;
+    assert.deepEqual([await count(false), await count(true)], ['counted', 'unavailable']);
+  }));
+
 test('replicas that hold equally many keys, but not the same ones, differ', () =>
   withCountStage({ partitions: 4, ...unrepaired }, async (stage) => {
     const { node, machine } = stage.harness;

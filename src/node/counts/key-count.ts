@@ -7,7 +7,7 @@
  * 3. A scan lists the small ranges that still differ, and the tokens that an index cannot decide. It opens key groups, and counts their keys
  *    without listing them (group-count.ts).
  *
- * Each token is counted once, by a read quorum, after the request began. So the count reflects every write that was acknowledged before.
+ * Each token is counted once, by a read quorum, after the request began. So the count reflects every earlier write that a read would.
  * Like a scan, it is no snapshot.
  */
 
@@ -29,6 +29,8 @@ import { slotCount, type Partitioner } from '../../core/ring/partitioner.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
 import { allTokens, type TokenRange } from '../../core/ring/token.ts';
 import type { NodeApi } from '../node-api.ts';
+import { findDropCause } from '../requests/admission/departed-clients.ts';
+import { clientGoneRefusal } from '../requests/api/write-validation.ts';
 import type { CountOutcome, CountRequest, ScanPosition } from '../requests/api/request-outcomes.ts';
 import type { RangeCountOutcome, RangeCountRequest } from '../requests/coordinator/coordinate-count.ts';
 import { GroupCounter, isInSlots, type GroupCounterOptions } from './group-count.ts';
@@ -98,7 +100,7 @@ export async function countByScan(
     timeline,
   };
   let count = 0;
-  for (let from: ScanPosition | undefined = allTokens.first; from !== undefined;) {
+  for (let from: ScanPosition | undefined = allTokens.first; ;) {
     const page = await options.scan({ ...scanRequest, from });
     if (page.kind === 'unavailable') return page;
     const nowMs = options.wallNow();
@@ -107,7 +109,11 @@ export async function countByScan(
       else if (!readsAsDeleted(fingerprint, nowMs) && isInScope(scope, key) && isInSlots(slots, key)) count++;
     }
     from = page.next;
-    if (from !== undefined) await options.yieldToEventLoop();
+    if (from === undefined) break;
+    // A client that has timed out will ask again, and the scans would pile up.
+    if (findDropCause(client, 'overload') !== undefined)
+      return { kind: 'unavailable', ...clientGoneRefusal, answered: 0, required: 0 };
+    await options.yieldToEventLoop();
   }
   return { kind: 'counted', count };
 }
