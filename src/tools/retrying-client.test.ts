@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 
+import { budgetBytes, ReplyBudget } from './reply-budget.ts';
 import { RetryingClient } from './retrying-client.ts';
 
 test('an unavailable node is asked again, and a permanent refusal is returned at once', async (context) => {
@@ -14,6 +15,19 @@ test('an unavailable node is asked again, and a permanent refusal is returned at
   context.after(() => server.close());
   using client = new RetryingClient({ host: '127.0.0.1', port: (server.address() as AddressInfo).port });
   assert.equal((await client.send({ method: 'PUT', path: '/kv/a' })).status, 501);
+});
+
+test('a reply without a length reserves its real size, and not the whole budget', async (context) => {
+  const server = createServer((_, response) => response.writeHead(200).end('value'));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  context.after(() => server.close());
+  using client = new RetryingClient({ host: '127.0.0.1', port: (server.address() as AddressInfo).port });
+  const budget = new ReplyBudget();
+  using reservation = budget.open();
+  const { headers } = await client.send({ method: 'GET', path: '/kv/a?r=1' }, { reservation });
+  assert.equal(headers['content-length'], undefined);
+  using other = budget.open();
+  assert.ok(other.tryAccept(budgetBytes));
 });
 
 const connectionCount = 64;

@@ -3,7 +3,7 @@
  * must be idempotent, or be sent with `isAtMostOnce`. The first attempts of concurrent requests share batches.
  */
 
-import type { Agent, IncomingHttpHeaders } from 'node:http';
+import type { Agent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import * as z from 'zod';
@@ -12,7 +12,7 @@ import { createKeepAliveAgent, requestNode, type NodeReply } from '../program/ap
 import { formatAddress, type Address } from '../program/address.ts';
 import { CommandFailure } from '../program/command-failure.ts';
 import { throwIfAuthFailed, formatErrorReply, parseReply } from '../program/api-client/reply-fields.ts';
-import { budgetBytes, type ReplyReservation } from './reply-budget.ts';
+import type { ReplyReservation } from './reply-budget.ts';
 import { RequestBatches, type BulkRequest } from './request-batches.ts';
 
 const requestTimeoutMs = 30_000;
@@ -119,13 +119,17 @@ export class RetryingClient implements Disposable {
       const startMs = performance.now();
       await reservation.reserve();
       onWaited(performance.now() - startMs);
-      const head = { isAccepted: true };
+      const head: { isAccepted?: boolean } = {};
+      const tryAccept = (status: number, bytes: number): boolean =>
+        reservation.tryAccept(countHeldBytes(status, bytes));
       const reply = await this.#sendOnce({
         ...request,
-        acceptsReply: (status, headers) =>
-          (head.isAccepted = reservation.tryAccept(countHeldBytes(status, headers))),
+        acceptsReply: (status, { 'content-length': length }) =>
+          length === undefined || (head.isAccepted = tryAccept(status, Number(length))),
       });
-      if (head.isAccepted) return reply;
+      // A node always sends the length, but a proxy may remove it. The size is then known only from the body.
+      if (head.isAccepted ?? (reply.kind !== 'answered' || tryAccept(reply.status, reply.body.length)))
+        return reply;
     }
   }
 
@@ -166,9 +170,7 @@ export class RetryingClient implements Disposable {
 }
 
 /** The bytes that a reply makes its key hold. A part of a collection, or a list of siblings, is still held while the next reply arrives. */
-function countHeldBytes(status: number, headers: IncomingHttpHeaders): number {
-  // A node always sends the length, but a proxy may remove it.
-  const bytes = Number(headers['content-length'] ?? budgetBytes);
+function countHeldBytes(status: number, bytes: number): number {
   return status === 206 || status === 300 ? 2 * bytes : bytes;
 }
 
