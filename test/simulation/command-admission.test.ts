@@ -18,10 +18,10 @@ function connect({ world, machine }: SimHarness): SimulatedRedisClient {
 }
 
 /** The simulator charges nothing for CPU time, so a store takes as long for each record as a real node. */
-function withRecordCost(store: Store, clock: Clock): Store {
+function withRecordCost(store: Store, clock: Clock, costMs = 0.15): Store {
   let busyUntilMs = 0;
   const work = (recordCount: number): Promise<void> => {
-    busyUntilMs = Math.max(busyUntilMs, clock.monotonicNow()) + 0.15 * recordCount;
+    busyUntilMs = Math.max(busyUntilMs, clock.monotonicNow()) + costMs * recordCount;
     return sleep(clock, busyUntilMs - clock.monotonicNow());
   };
   return withOverrides(store, {
@@ -39,7 +39,7 @@ for (const [title, toCommand] of [
   ],
 ] as const) {
   test(`20 concurrent ${title} all commit, and small requests beside them take under a second [slow]`, () =>
-    withSimCluster({ wrapStore: withRecordCost }, async (harness) => {
+    withSimCluster({ wrapStore: (store, clock) => withRecordCost(store, clock) }, async (harness) => {
       const [names, other] = [listKeys('bulk', 20), connect(harness)];
       const replies: unknown[] = [];
       for (const name of names)
@@ -59,17 +59,20 @@ for (const [title, toCommand] of [
 }
 
 test('once the queue is full, a wide command gets BUSY at once, and changes nothing [slow]', () =>
-  withSimCluster({ wrapStore: withRecordCost, valueBytesMax: mebibyte }, async (harness) => {
-    for (const number of [2, 3]) harness.slowDown(number, 200);
-    const request = mset(listKeys('queued', 11_000), 1);
-    const clients = [request, request, request].map(() => connect(harness));
-    for (const client of clients) void client.call(request);
-    await harness.world.sleep(1_000);
-    const other = connect(harness);
-    const refuse = async (): Promise<void> =>
-      assert.match(String(await other.call(mset(listKeys('refused', 11_000), 1))), /BUSY .* not executed/);
-    assert.ok((await harness.timeMs(refuse)) < 10);
-  }));
+  withSimCluster(
+    { wrapStore: (store, clock) => withRecordCost(store, clock), valueBytesMax: mebibyte },
+    async (harness) => {
+      for (const number of [2, 3]) harness.slowDown(number, 200);
+      const request = mset(listKeys('queued', 11_000), 1);
+      const clients = [request, request, request].map(() => connect(harness));
+      for (const client of clients) void client.call(request);
+      await harness.world.sleep(1_000);
+      const other = connect(harness);
+      const refuse = async (): Promise<void> =>
+        assert.match(String(await other.call(mset(listKeys('refused', 11_000), 1))), /BUSY .* not executed/);
+      assert.ok((await harness.timeMs(refuse)) < 10);
+    },
+  ));
 
 test('the old and the new values of concurrent transactions count toward their admission [slow]', () => {
   let [intentBytes, intentBytesMax, storeCount] = [0, 0, 0];
@@ -122,6 +125,50 @@ test('eight MGETs of 1,000 keys do not fill the queue of other requests [slow]',
     assert.deepEqual([inFlight <= 8, queued, await counted.connect().call('GET other')], [true, 0, null]);
     for (const reply of await Promise.all(reads)) assert.equal((reply as unknown[]).length, 1_000);
   }));
+
+test('hundreds of reads that need a round do not keep their rounds from the gate [slow]', () =>
+  withCountedCluster({ nodes: 3, roundTripMs: 10, syncMs: 2 }, async (counted) => {
+    const [keys, state] = [listKeys('k', 4), { isOver: false }];
+    const writers = keys.map(async (key, index) => {
+      for (const client = counted.connect(counted.cluster.nodes[1 + (index % 2)]); !state.isOver;)
+        await client.call(`INCR ${key}`);
+    });
+    await counted.world.sleep(0.2 * second);
+    const read = `EVAL_RO "return redis.call('MGET', unpack(KEYS))" 4 ${keys.join(' ')}`;
+    const replies = await Promise.all(Array.from({ length: 400 }, () => counted.connect().call(read)));
+    state.isOver = true;
+    await Promise.all(writers);
+    assert.deepEqual(
+      replies.filter((reply) => !Array.isArray(reply)),
+      [],
+    );
+  }));
+
+test('a TTL starts when its transaction runs, and not before it waits for a second admission [slow]', () =>
+  withCountedCluster({ nodes: 3, roundTripMs: 100 }, async (counted) => {
+    const load = listKeys('bulk', 8).map((name) => counted.connect().call(mset(listKeys(name, 600), 1)));
+    await counted.world.sleep(1_000);
+    const client = counted.connect();
+    const script = `local page = string.rep('x', 1100000) for _, key in ipairs(KEYS) do redis.call('SET', key, page, 'PX', 1000) end`;
+    await client.call(`EVAL "${script}" 2 a b`);
+    assert.ok(Number(await client.call('PTTL a')) > 0);
+    await Promise.all(load);
+  }));
+
+test('a wide DEL that the nodes are too slow to commit deletes key by key [slow]', () =>
+  withSimCluster(
+    {
+      wrapStore: (store, clock) => withRecordCost(store, clock, 1),
+      valueBytesMax: mebibyte,
+      timing: { requestTimeoutMs: 1_000 },
+    },
+    async (harness) => {
+      const [client, keys] = [connect(harness), listKeys('cache', 2_100)];
+      await client.call('MSET cache:0 1 cache:2099 1');
+      assert.match(String(await client.call(mset(keys, 1))), /TRYAGAIN .*too busy to commit/);
+      assert.equal(await client.call(`DEL ${keys.join(' ')}`), 2);
+    },
+  ));
 
 test('a read of too many bytes is refused before it has loaded them all [slow]', () => {
   let readCount = 0;

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32 } from '../../src/core/bytes/crc32.ts';
+import { baseLevel } from '../../src/core/cluster/cluster-level.ts';
 import { encodeRecord } from '../../src/core/record/record.ts';
 import { murmur3 } from '../../src/core/ring/partitioner.ts';
 import { sleep, type Clock } from '../../src/ports/clock.ts';
@@ -75,6 +76,32 @@ test('on five distant nodes, writers of overlapping keys neither deadlock nor st
       counts.every((count) => count >= 5),
       counts.join(),
     );
+  }));
+
+const heldAtBaseLevel = { foundingLevel: baseLevel, upgrade: 'manual' } as const;
+
+test('at the level of the last release, writers of overlapping keys all succeed [slow]', () =>
+  withCountedCluster({ nodes: 3, roundTripMs: 50, config: heldAtBaseLevel }, async (counted) => {
+    const [keys, random] = [listKeys('account', 4), new SimRandom(1)];
+    const write = (): string => mset([random.pick(keys), random.pick(keys)], 1);
+    await repeat(
+      counted,
+      10 * second,
+      Array.from({ length: 12 }, () => write),
+    );
+  }));
+
+test('writers of the same keys all succeed while the compatibility level rises [slow]', () =>
+  withCountedCluster({ nodes: 3, roundTripMs: 2, syncMs: 2, config: heldAtBaseLevel }, async (counted) => {
+    const { world, cluster } = counted;
+    const writers = Array.from(
+      { length: 12 },
+      (_, index) => () => mset(listKeys(`account:${Math.floor(index / 3)}`, 3), 1),
+    );
+    const writing = repeat(counted, 0.6 * second, writers);
+    await world.sleep(0.3 * second);
+    await cluster.nodes[0]?.api?.members.upgrade();
+    assert.ok(await Promise.race([writing, world.sleep(10 * second)]));
   }));
 
 test('with 100 ms between the nodes, MGETs of 100 keys and the MSETs beside them all succeed [slow]', () =>

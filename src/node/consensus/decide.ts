@@ -109,7 +109,7 @@ const slowMsMin = 5;
  */
 const roundMsMax = 200;
 
-/** The share of a prepared ballot's life that the update functions of a transaction may take. */
+/** The share of a prepared ballot's life that the update functions of a transaction may take, however wide it is. */
 const ballotShareMax = 0.25;
 
 /** A value that was acknowledged may exceed this node's `valueBytesMax`: the setting was higher then, or is higher in another region. */
@@ -203,7 +203,10 @@ class Decider {
     const discoverer = this.#findDiscoverer(updates, proposal);
     if (discoverer !== undefined) return this.#continueDiscovery(updates, discoverer);
     if (proposal === 'unfinished') return this.#resume(updates);
-    if (proposal.isTransaction && this.#hasSpentBallot) return this.#endUnfinished(updates);
+    if (proposal.isTransaction && this.#hasSpentBallot && !updates.some(({ wasSetAside }) => wasSetAside)) {
+      for (const update of updates) update.wasSetAside = true;
+      return this.#endUnfinished(updates);
+    }
     const limits = updates.every(storesAcknowledgedValue) ? storedValueLimits : nodeContext.config;
     const problem = validateSize(proposal, limits.valueBytesMax);
     // Updates whose pages need several RPCs are split over several rounds, unless they are a transaction.
@@ -276,11 +279,13 @@ class Decider {
     return this.run(updates);
   }
 
-  /** Whether a slow function has left too little of a prepared ballot for the commit. The next round reuses its result, and so does not pause. */
+  /** Whether a slow function has left too little of a prepared ballot for the commit. The next round normally reuses its result. */
   get #hasSpentBallot(): boolean {
-    const { renewBallot, nodeContext } = this.#context;
-    const sliceMsMax = Math.max(roundMsMax, ballotShareMax * nodeContext.config.timing.requestTimeoutMs);
-    return renewBallot === undefined && this.#hasPaused && this.#elapsedMs > sliceMsMax;
+    const { renewBallot, nodeContext, roundRecords } = this.#context;
+    if (renewBallot !== undefined || !this.#hasPaused) return false;
+    const { requestTimeoutMs } = nodeContext.config.timing;
+    const spareMs = requestTimeoutMs - extraRoundMs(roundRecords.length);
+    return this.#elapsedMs > Math.max(roundMsMax, ballotShareMax * requestTimeoutMs, spareMs);
   }
 
   #endUnfinished([slowUpdate]: readonly PendingUpdate[]): 'unfinished' {

@@ -115,7 +115,7 @@ export class KeyStates {
     return Object.assign(getValue, {
       fingerprint: () =>
         areAllUnchanged
-          ? (fingerprint ??= `${clockJumpCount} ${fetchCount} ${this.#computeFingerprint(records)}`)
+          ? (fingerprint ??= `${clockJumpCount} ${fetchCount} ${update.readmissionCount} ${this.#computeFingerprint(records)}`)
           : undefined,
       writeTimesOf: (key: Uint8Array) =>
         this.#read(update, update.findOrRequestRecord(key), getValue)?.writeTimes,

@@ -85,6 +85,14 @@ test('a node that asks again extends its lease, and waiting nodes are told so', 
   assert.equal(await next, 'granted-after-wait');
 });
 
+test('two requests of one node for the same lease wait together', async () => {
+  const leases = new LeaseKeeper(new ManualClock(), defaultTiming);
+  await ask(leases, n1);
+  const both = Promise.all([ask(leases, n2), ask(leases, n2)]);
+  leases.release(n1, 0);
+  assert.deepEqual(await both, ['granted-after-wait', 'granted-after-wait']);
+});
+
 test('no node waits for the lease of a node that is down or silent', async () => {
   const leases = new LeaseKeeper(new ManualClock(), defaultTiming, (node) =>
     node === n3 ? keyLeaseMsMax : 0,

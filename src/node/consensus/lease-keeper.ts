@@ -31,8 +31,8 @@ interface Lease {
   hasWaited: boolean;
   /** What the node has been told: nothing yet, that it holds the lease, or that it has extended the lease. */
   state: 'waiting' | 'held' | 'extended';
-  /** Answers the node's open request. */
-  reply: ((result: LeaseResult) => void) | undefined;
+  /** Answer the node's open requests. */
+  readonly replies: ((result: LeaseResult) => void)[];
   cancelTimer: CancelTimer | undefined;
 }
 
@@ -65,10 +65,10 @@ export class LeaseKeeper {
       return Promise.resolve('taken');
     const lease = known ?? this.#enqueue(node, request);
     return new Promise((resolve) => {
-      lease.reply?.('taken');
-      lease.reply = resolve;
+      // Batches of one node can share a lease. If one's request ended the other's, they would ask again in turns, without a pause.
+      const isFirst = lease.replies.push(resolve) === 1;
       if (lease.blockedCount === 0) this.#grant(lease);
-      else this.#setTimer(lease, this.#keyLeaseMsMax / 2, () => this.#askToWait(lease));
+      else if (isFirst) this.#setTimer(lease, this.#keyLeaseMsMax / 2, () => this.#askToWait(lease));
     });
   }
 
@@ -92,7 +92,7 @@ export class LeaseKeeper {
       blockedCount: 0,
       hasWaited: false,
       state: 'waiting',
-      reply: undefined,
+      replies: [],
       cancelTimer: undefined,
     };
     this.#leases.set(lease.name, lease);
@@ -107,25 +107,23 @@ export class LeaseKeeper {
 
   /** Starts a term of the lease. If the node has no open request, it learns of the lease from its next one. */
   #grant(lease: Lease): void {
-    const { reply, state } = lease;
+    const { state } = lease;
     const termCount = state === 'waiting' ? 1 : extensionFactor;
     this.#setTimer(lease, termCount * this.#keyLeaseMsMax + lease.extraMs, () => this.#remove(lease));
-    if (reply === undefined) return;
-    lease.reply = undefined;
+    if (lease.replies.length === 0) return;
     lease.state = state === 'waiting' ? 'held' : 'extended';
-    reply(lease.hasWaited && state === 'waiting' ? 'granted-after-wait' : 'granted');
+    answer(lease, lease.hasWaited && state === 'waiting' ? 'granted-after-wait' : 'granted');
   }
 
   #askToWait(lease: Lease): void {
     const isSlow = lease.keyHashes.some((hash) => this.#queues.get(hash)?.[0]?.state === 'extended');
-    lease.reply?.(isSlow ? 'extended' : 'taken');
-    lease.reply = undefined;
+    answer(lease, isSlow ? 'extended' : 'taken');
     this.#setTimer(lease, this.#keyLeaseMsMax + lease.extraMs, () => this.#remove(lease));
   }
 
   #remove(lease: Lease): void {
     lease.cancelTimer?.();
-    lease.reply?.('taken');
+    answer(lease, 'taken');
     this.#leases.delete(lease.name);
     const unblocked: Lease[] = [];
     for (const hash of lease.keyHashes) {
@@ -147,6 +145,10 @@ export class LeaseKeeper {
     lease.cancelTimer?.();
     lease.cancelTimer = this.#clock.startTimer(delayMs, onDue);
   }
+}
+
+function answer({ replies }: Lease, result: LeaseResult): void {
+  for (const reply of replies.splice(0)) reply(result);
 }
 
 function nameOf(node: NodeId, id: number): string {

@@ -127,6 +127,10 @@ export class PendingUpdate {
   permit: WorkPermit | undefined;
   /** Set if the update was refused only because it has turned out to need this much work. It is then admitted again. */
   outgrownWork: Work | undefined;
+  /** How often the update has outgrown its permit. A run from an earlier admission is not reused, because its time is stale. */
+  readmissionCount = 0;
+  /** Whether a finished run was set aside to spare a ballot. That happens only once, since its result may not be reusable. */
+  wasSetAside = false;
   /** The number of failed rounds for this update. */
   failureCount = 0;
   isSettled = false;

@@ -38,8 +38,7 @@ interface ClientUpdate {
   readonly resolve: (outcome: Outcome) => void;
   records: readonly NamedKey[];
   permit: WorkPermit | undefined;
-  /** The update's latest turn in the queues. */
-  pending: PendingUpdate | undefined;
+  readmissionCount: number;
 }
 
 /** The fraction of its timeout that a request may spend waiting at the gate. */
@@ -73,7 +72,7 @@ export class UpdateAdmission {
         resolve: resolve as ClientUpdate['resolve'],
         records,
         permit: undefined,
-        pending: undefined,
+        readmissionCount: 0,
       };
       const excess = validateKeyCount(records);
       if (problem !== undefined) this.#refuse(update, problem);
@@ -133,20 +132,19 @@ export class UpdateAdmission {
 
   #start(update: ClientUpdate, refusal: Refusal | undefined, timeoutMs: number): void {
     if (refusal !== undefined) return this.#refuse(update, refusal);
-    const { request, records, pending: previous } = update;
+    const { request, records } = update;
     const onOutcome = (outcome: Outcome): void => {
       this.#options.coordinator.gate.leave(notSampled, false);
       update.permit = pending.permit;
       if (pending.outgrownWork === undefined) return this.#finish(update, outcome);
       this.#releasePermit(update);
       update.records = pending.records;
+      update.readmissionCount++;
       this.#admit(update, pending.outgrownWork);
     };
     const pending = this.#options.enqueue({ request, purpose: 'request', timeoutMs, records, onOutcome });
     pending.permit = update.permit;
-    // The update function may reuse a result of its previous turn.
-    if (previous !== undefined) pending.earlierLoaders = previous.earlierLoaders;
-    update.pending = pending;
+    pending.readmissionCount = update.readmissionCount;
   }
 
   #refuse(update: ClientUpdate, refusal: Refusal): void {

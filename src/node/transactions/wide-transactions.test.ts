@@ -149,6 +149,29 @@ for (const nodes of [3, 5]) {
     }));
 }
 
+test('a slow transaction whose result can never be reused still commits [slow]', () =>
+  withSimCluster({ valueBytesMax, nodes: 5, timing: { requestTimeoutMs: 800 } }, async ({ node, world }) => {
+    // Each round starts the function again, as when one of its keys has expired.
+    const restartingNode = withOverrides(node(1), {
+      updateKeys: (request) => {
+        const untilMicrosByBallot = new Map<number, number>();
+        return node(1).updateKeys({
+          ...request,
+          decide: (values, time, dot) => {
+            const { nowMicros } = world.scheduler;
+            const untilMicros = untilMicrosByBallot.get(dot.wallMs) ?? nowMicros + 0.3 * second;
+            assert.ok(
+              untilMicrosByBallot.set(dot.wallMs, untilMicros).size <= 2,
+              'the function keeps running',
+            );
+            return nowMicros < untilMicros ? 'unfinished' : request.decide(values, time, dot);
+          },
+        });
+      },
+    });
+    assert.equal((await increment(restartingNode, createKeys(2 * recordsPerBatch))).kind, 'done');
+  }));
+
 for (const rivalNumber of [1, 2]) {
   test(`a wide transaction through n1 outlasts a lease, and commits beside a rival writer through n${rivalNumber} [slow]`, () =>
     withSimCluster({ valueBytesMax, wrapStore: delayWidePrepares }, async ({ node, world }) => {

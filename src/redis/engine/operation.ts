@@ -265,7 +265,9 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
     if (isUnavailable && this.#request.onUnavailable !== undefined && this.#usesOneRecord)
       this.#request.onUnavailable();
     const reply = failureToReply(outcome, this.mode);
-    return outcome.kind === 'refused' && this.mode === 'update' ? toRefusalReply(reply) : reply;
+    if (outcome.kind !== 'refused' || this.mode !== 'update') return reply;
+    const isTooSlow = outcome.silence?.isTimeout === true && outcome.silence.replicas.length === 0;
+    return toRefusalReply(isTooSlow ? { ...reply, isTooSlow } : reply);
   }
 
   #onThrown(listener: OperationListener<Result>, error: unknown): void {

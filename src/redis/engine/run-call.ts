@@ -144,6 +144,9 @@ const unfitDeleteCodes: readonly ErrorCode[] = [
   'DISK_FULL',
 ];
 
+/** A wider delete that times out has met the time limit of a transaction, and would meet it again. A narrower one has met a passing fault. */
+const timelyDeleteKeysMax = 2_000;
+
 const splitAdvice = 'Split it into commands of fewer keys, and write each large value with a SET of its own';
 
 /** Runs `MSET`, `MGET`, `DEL` or `EXISTS` as one operation. Only a delete, or a command on a corrupt key, falls back to running key by key. */
@@ -157,7 +160,9 @@ async function runAtomicallyOrByKey(
   const reply =
     (plan.kind === 'update' ? refuseEarly(session, plan.keys) : undefined) ??
     (await runAsOperation(session, call, plan, meter).catch(errorToReply));
-  if (hasErrorCode(reply, isDelete ? unfitDeleteCodes : unreadableCodes)) {
+  const isTooWide =
+    reply.kind === 'error' && reply.isTooSlow === true && plan.keys.length > timelyDeleteKeysMax;
+  if (hasErrorCode(reply, isDelete ? unfitDeleteCodes : unreadableCodes) || (isDelete && isTooWide)) {
     const context = { meter: new OperationMeter(session, request), request, blockingMode: undefined };
     return await executePlan(session, call, planByKey(call), context);
   }

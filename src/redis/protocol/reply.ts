@@ -17,7 +17,7 @@ export type Reply =
   /**
    * A one-line error, whose first word is the error code. With the `latin1` encoding, each character is sent as one byte, so that an error
    * can quote a client's input unchanged. `isRefusal` proves that the operation has changed nothing, and never will. `isFromScript`
-   * marks an error that a script has returned or raised.
+   * marks an error that a script has returned or raised. `isTooSlow` marks an update that timed out although all its replicas answer.
    */
   | {
       readonly kind: 'error';
@@ -25,6 +25,7 @@ export type Reply =
       readonly encoding?: 'latin1';
       readonly isRefusal?: true;
       readonly isFromScript?: true;
+      readonly isTooSlow?: true;
     }
   /** An integer. Values beyond 2^53 are `bigint`. */
   | { readonly kind: 'integer'; readonly value: number | bigint }

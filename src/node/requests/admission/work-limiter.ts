@@ -81,6 +81,10 @@ export class WorkLimiter {
     this.#recordCost = access === 'read' ? replicaLimits.workPerReadRecord : 1;
   }
 
+  get permitCount(): number {
+    return this.#classes.reduce((sum, { permits }) => sum + permits.size, 0);
+  }
+
   get queueLength(): number {
     return this.#classes.reduce((sum, { waiters }) => sum + waiters.size, 0);
   }

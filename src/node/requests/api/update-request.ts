@@ -193,8 +193,8 @@ export interface UpdateInput extends KeyValues {
   /**
    * Returns a string that identifies the stored versions of all these keys. Returns undefined if any value is not stored yet or can't be
    * read. A slow change function may resume its work as long as the string is unchanged. If the method is absent, the change function must
-   * finish in one call. The string also changes when the node learns of a freeze (B6) or of a jump of most clocks, since earlier work has
-   * used a stale time.
+   * finish in one call. The string also changes when the node learns of a freeze (B6) or of a jump of most clocks, or when the update is admitted
+   * again, since earlier work has used a stale time.
    */
   readonly fingerprint?: (() => string | undefined) | undefined;
   /** Returns when a key was last written, even if it has no value now. Works only for whole records, not for keys inside a key group. */

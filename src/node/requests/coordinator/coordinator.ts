@@ -166,7 +166,10 @@ export class Coordinator implements ClientRequests {
   /** The number of client requests that have not been answered yet. */
   get inFlight(): number {
     const queues = [this.gate, this.#largeWriteLimiter, ...Object.values(this.workLimiters)];
-    return queues.reduce((count, { queueLength }) => count + queueLength, this.gate.inFlight);
+    return queues.reduce(
+      (count, { queueLength }) => count + queueLength,
+      this.gate.inFlight + this.workLimiters.read.permitCount,
+    );
   }
 
   get(reads: readonly ReadRequest[]): void {
@@ -255,7 +258,9 @@ export class Coordinator implements ClientRequests {
         timeline?.enter('replicas');
       }
       if (refusal !== undefined) return toOutcome(refusal);
-      return await read().finally(() => this.gate.leave(notSampled, false));
+      // The read may need a Paxos round, which enters the gate itself. Its permit bounds it from here on.
+      this.gate.leave(notSampled, false);
+      return await read();
     } finally {
       this.workLimiters.read.release(permit);
     }
