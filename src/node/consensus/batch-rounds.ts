@@ -25,6 +25,7 @@ export class BatchRounds {
   /** The monotonic time until which the lease may be used for further rounds; 0 if it may not. */
   #leaseUntilMs = 0;
   #rerunCount = 0;
+  #endedRoundCount = 0;
 
   constructor(batch: Batch<PendingUpdate>, options: RoundOptions) {
     this.#batch = batch;
@@ -51,17 +52,17 @@ export class BatchRounds {
     this.#batch.addQueued();
     // Leases on several records admit no updates after the first round, since other nodes may be waiting for any of them.
     if (this.#recordKeys.length === 1) this.#leaseUntilMs = this.#nowMs + replicaLimits.leaseReuseMs;
-    else void this.#extendLeasesOfWideRound();
     this.#startRound();
   }
 
-  /** A round on thousands of records outlasts a lease. */
-  async #extendLeasesOfWideRound(): Promise<void> {
+  /** A round on thousands of records outlasts a lease, and the timeouts of the updates that wait for it. */
+  async #extendWideRound(): Promise<void> {
     const { clock } = this.#options.phases().nodeContext;
     const { keyLeaseMsMax } = replicaLimits;
     const untilMs = this.#nowMs + extraRoundMs(this.#recordKeys.length) - keyLeaseMsMax / 2;
-    while (this.#leases !== undefined && this.#nowMs < untilMs) {
-      this.#options.leases.extend(this.#leases);
+    for (const count = this.#endedRoundCount; count === this.#endedRoundCount && this.#nowMs < untilMs;) {
+      this.#options.leases.extend(this.#leases ?? []);
+      this.#batch.onRoundDone();
       await sleep(clock, keyLeaseMsMax);
     }
   }
@@ -83,6 +84,7 @@ export class BatchRounds {
 
   #startRound(): void {
     if (isClockUnchecked(this.#options)) return this.#onRoundEnd('failed');
+    if (extraRoundMs(this.#recordKeys.length) > replicaLimits.keyLeaseMsMax / 2) void this.#extendWideRound();
     // The next holder's prepare takes as long as the commit, so it may start meanwhile.
     const onLastWrite = this.#leases && (() => this.#releaseLeases());
     void new Round(this.#options, this.#batch, onLastWrite).start((result) => this.#onRoundEnd(result));
@@ -90,6 +92,7 @@ export class BatchRounds {
 
   #onRoundEnd(result: RoundResult): void {
     const batch = this.#batch;
+    this.#endedRoundCount++;
     if (result === 'done') batch.onRoundDone();
     else for (const update of batch.pending) update.needsPrepare = true;
     if (result === 'failed') this.#recordFailedRound();

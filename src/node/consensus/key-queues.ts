@@ -355,7 +355,7 @@ export class Batch<Update extends QueuedUpdate> {
     this.#isSealed = true;
   }
 
-  /** Called when a round has succeeded. Extends the timeouts of the queued updates. */
+  /** Called when a round has succeeded, and while a wide one runs. Extends the timeouts of the queued updates. */
   onRoundDone(): void {
     for (const { waiting } of this.#queues) {
       if (waiting.length === 0) continue;

@@ -45,6 +45,9 @@ const tooLargeOutcome = {
   required: 0,
 } as const;
 
+/** The replicas may still be working off the transaction that this delete replaces. */
+const slowRetriesMax = 3;
+
 /** Runs a delete once for each key. Throws `CommandError`; an unknown outcome takes precedence over a refusal. */
 export async function runKeyByKey(
   { command, args }: Call,
@@ -54,7 +57,10 @@ export async function runKeyByKey(
   const keys = distinct(args.slice(1));
   let hasFailed = false;
   const runOnKey = async (key: Buffer): Promise<Reply> => {
-    const reply = await run({ command, args: [...args.slice(0, 1), key] });
+    const keyCall = { command, args: [...args.slice(0, 1), key] };
+    let reply = await run(keyCall);
+    for (let count = 0; count < slowRetriesMax && reply.kind === 'error' && reply.isTooSlow === true; count++)
+      reply = await run(keyCall);
     hasFailed ||= reply.kind === 'error';
     return reply;
   };
