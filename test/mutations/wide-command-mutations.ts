@@ -163,8 +163,8 @@ export const wideCommandMutations: readonly Mutation[] = [
     name: 'slow-wide-deletes-run-by-key',
     guarantee: 'a delete that is too wide to commit in time still deletes its keys',
     file: 'src/redis/engine/run-call.ts',
-    find: '(isDelete && isTooWide)',
-    replace: 'false',
+    find: 'isDelete && plan.keys.length > wideDelete.keysMin',
+    replace: 'false as boolean',
     tests: admission,
   },
   {

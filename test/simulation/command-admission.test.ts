@@ -165,8 +165,24 @@ test('a wide DEL that the nodes are too slow to commit deletes key by key [slow]
     async (harness) => {
       const [client, keys] = [connect(harness), listKeys('cache', 2_100)];
       await client.call('MSET cache:0 1 cache:2099 1');
-      assert.match(String(await client.call(mset(keys, 1))), /TRYAGAIN .*too busy to commit/);
       assert.equal(await client.call(`DEL ${keys.join(' ')}`), 2);
+    },
+  ));
+
+test('a wide DEL beside a steady writer of its keys gives up its transaction after two rounds [slow]', () =>
+  withSimCluster(
+    { wrapStore: (store, clock) => withRecordCost(store, clock), valueBytesMax: mebibyte },
+    async (harness) => {
+      const [keys, state] = [listKeys('cache', 2_100), { isOver: false }];
+      const writer = new SimulatedRedis(harness.world).connect(harness.machine(2)) ?? assert.fail();
+      const writing = (async (): Promise<void> => {
+        for (let index = 0; !state.isOver; await harness.world.sleep(5_000))
+          void writer.call(`SET ${keys.at(-++index % keys.length)} 1`);
+      })();
+      assert.equal(typeof (await connect(harness).call(`DEL ${keys.join(' ')}`)), 'number');
+      state.isOver = true;
+      await writing;
+      assert.ok((harness.node(1).counters()['steps.repeated'] ?? 0) <= 1);
     },
   ));
 

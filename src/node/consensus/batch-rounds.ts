@@ -114,8 +114,12 @@ export class BatchRounds {
     const { nodeContext } = this.#options.phases();
     const isResponsive = (id: NodeId): boolean =>
       nodeContext.isUp(id) && !nodeContext.suspicion.isSuspect(id);
-    for (const { request, records } of this.#batch.pending)
-      request.timeline?.discardRound(this.#hasQuorum(records, isResponsive) ? 'contention' : 'replicas');
+    for (const update of this.#batch.pending) {
+      update.request.timeline?.discardRound(
+        this.#hasQuorum(update.records, isResponsive) ? 'contention' : 'replicas',
+      );
+      update.onRoundFailed();
+    }
   }
 
   /** Whether each record has a quorum of replicas that satisfy `counts`. */

@@ -131,7 +131,7 @@ export class PendingUpdate {
   readmissionCount = 0;
   /** Whether a finished run was set aside to spare a ballot. That happens only once, since its result may not be reusable. */
   wasSetAside = false;
-  /** The number of failed rounds for this update. */
+  /** The number of backoffs after failed rounds. */
   failureCount = 0;
   isSettled = false;
   /** Whether the client left during a stall. It stays set: the refusal discards `missingKeys`, which a paused function needs to resume. */
@@ -145,6 +145,7 @@ export class PendingUpdate {
   readonly #startedAtMs: number;
   #deadlineMs: number;
   #isGraceUsed = false;
+  #failedRoundCount = 0;
   /** True if the update has reached the limit on queueing time, so that its timeout is no longer extended. */
   #isQueueWaitExceeded = false;
   #cancelTimer: CancelTimer;
@@ -213,6 +214,15 @@ export class PendingUpdate {
 
   uses({ name }: NamedKey): boolean {
     return this.#recordKeysByName?.has(name) ?? this.records[0]?.name === name;
+  }
+
+  /** Called for each failed round, whether or not a backoff follows. */
+  onRoundFailed(): void {
+    if (++this.#failedRoundCount < (this.request.failedRoundsMax ?? Infinity) || this.wasAttempted) return;
+    this.fail({
+      code: 'LIMIT_EXCEEDED',
+      message: `the transaction has failed ${this.#failedRoundCount} times`,
+    });
   }
 
   addAttempt(attempt: Attempt): void {

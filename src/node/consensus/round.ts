@@ -109,7 +109,7 @@ export class Round {
     if (fastPath !== undefined && copies === undefined) return 'needs prepare';
     const reservation = nodeContext.nodeClock.reserve(mode === 'fast');
     if (reservation !== undefined && mode === 'fast') {
-      if ((await fastPath?.awaitLocalWrite(reservation)) === false) return 'needs prepare';
+      if ((await fastPath?.awaitLocalWrite(reservation, keys.length)) === false) return 'needs prepare';
     } else if (reservation !== undefined) {
       this.#options.stallDetector.watchSave(reservation);
       await reservation;

@@ -266,6 +266,7 @@ export class GroupedKeys implements Pick<NodeApi, 'updateKeys' | 'watch' | 'scan
       needsLatestTimestamp,
       isRewrite,
       yieldsToContention: request.yieldsToContention,
+      failedRoundsMax: request.failedRoundsMax,
       canLookAhead: request.canLookAhead,
     };
     return this.#recordRequests.updateRecords(recordRequest).then((outcome) => {

@@ -58,7 +58,7 @@ import {
 /** The arguments of a `RedisOperation`. */
 export interface OperationRequest<Result = Reply> extends Pick<
   Operation<Result>,
-  'graceMs' | 'options' | 'timeline' | 'onRead' | 'onWritten'
+  'graceMs' | 'failedRoundsMax' | 'options' | 'timeline' | 'onRead' | 'onWritten'
 > {
   readonly mode: OperationMode;
   /** The declared keys. `work` receives the handle of the first key. */
@@ -158,6 +158,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
   readonly keys: readonly Uint8Array[] | undefined;
   readonly client: WaitingClient;
   readonly graceMs: number | undefined;
+  readonly failedRoundsMax: number | undefined;
   readonly isMerge: boolean;
   readonly yieldsToContention: boolean;
   readonly options: Operation<Result>['options'];
@@ -198,6 +199,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
     this.keys = keys.length > 1 ? storedKeysOf(database, keys.slice(1)) : undefined;
     this.client = (this.mode === 'update' ? undefined : sessions[0]) ?? this;
     this.graceMs = request.graceMs;
+    this.failedRoundsMax = request.failedRoundsMax;
     this.isMerge = mergeKind !== undefined;
     this.yieldsToContention = mergeKind === 'yielding';
     this.#slicedOperation = new TimeSlicedOperation(

@@ -44,6 +44,8 @@ export interface OperationPlan {
   /** Present if the operation is a merge of pipelined requests (pipeline/run-merge.ts). */
   readonly mergeKind?: MergeKind | undefined;
   readonly isolation?: RequestOptions['isolation'];
+  /** See `MultiKeyUpdateRequest.failedRoundsMax`. */
+  readonly failedRoundsMax?: number;
   /** Whether an update is first tried as a read (scripts/trial-reads.ts). */
   readonly hasTrialRead?: boolean;
 }

@@ -144,8 +144,11 @@ const unfitDeleteCodes: readonly ErrorCode[] = [
   'DISK_FULL',
 ];
 
-/** A wider delete that times out has met the time limit of a transaction, and would meet it again. A narrower one has met a passing fault. */
-const timelyDeleteKeysMax = 2_000;
+/**
+ * A delete of more keys than this also runs key by key if it times out, or once it has failed without leases and with them. Its prepare takes
+ * so long that any steady writer of its keys defeats it, and each further attempt would hold up those writers.
+ */
+const wideDelete = { keysMin: 2_000, failedRoundsMax: 2 } as const;
 
 const splitAdvice = 'Split it into commands of fewer keys, and write each large value with a SET of its own';
 
@@ -157,12 +160,13 @@ async function runAtomicallyOrByKey(
   { meter, request }: Pick<CallContext, 'meter' | 'request'>,
 ): Promise<Reply> {
   const isDelete = call.command.deletesKeys === true;
+  const isWideDelete = isDelete && plan.keys.length > wideDelete.keysMin;
+  const limitedPlan = isWideDelete ? { ...plan, failedRoundsMax: wideDelete.failedRoundsMax } : plan;
   const reply =
     (plan.kind === 'update' ? refuseEarly(session, plan.keys) : undefined) ??
-    (await runAsOperation(session, call, plan, meter).catch(errorToReply));
-  const isTooWide =
-    reply.kind === 'error' && reply.isTooSlow === true && plan.keys.length > timelyDeleteKeysMax;
-  if (hasErrorCode(reply, isDelete ? unfitDeleteCodes : unreadableCodes) || (isDelete && isTooWide)) {
+    (await runAsOperation(session, call, limitedPlan, meter).catch(errorToReply));
+  const isTooSlow = isWideDelete && reply.kind === 'error' && reply.isTooSlow === true;
+  if (isTooSlow || hasErrorCode(reply, isDelete ? unfitDeleteCodes : unreadableCodes)) {
     const context = { meter: new OperationMeter(session, request), request, blockingMode: undefined };
     return await executePlan(session, call, planByKey(call), context);
   }
@@ -268,7 +272,7 @@ function runWithKeys(
   work: OperationBody,
   meter: OperationMeter,
 ): Promise<Reply> {
-  const { kind: mode, keys, queueName, mergeKind, isolation } = plan;
+  const { kind: mode, keys, queueName, mergeKind, isolation, failedRoundsMax } = plan;
   const { server } = session;
   const isQueued = queueName !== undefined && (mode === 'update' || isQueueBusy(server, queueName));
   meter.isReadOnly = !isQueued && (mode === 'read' || mode === 'plain read');
@@ -281,6 +285,7 @@ function runWithKeys(
     keys,
     work,
     mergeKind,
+    failedRoundsMax,
     timeline,
     options: meter.isReadOnly ? { memory: meter, isolation, readBytesMax } : undefined,
   });

@@ -227,6 +227,8 @@ export interface MultiKeyUpdateRequest<Result>
    * them, it is then refused instead of competing with those clients.
    */
   readonly yieldsToContention?: boolean | undefined;
+  /** The update is refused with `LIMIT_EXCEEDED` after this many failed rounds, unless one of them may still take effect. */
+  readonly failedRoundsMax?: number | undefined;
   /** Whether `decide` has paused, and should continue although it has used keys that are not loaded, so that it finds the rest of them. */
   readonly canLookAhead?: (() => boolean) | undefined;
   readonly decide: UpdateFunction<UpdateInput, MultiKeyDecision<Result>>;
