@@ -223,7 +223,7 @@ export const transactionMutations: readonly Mutation[] = [
     name: 'wide-transactions-extend-their-leases',
     guarantee: 'a round on thousands of keys keeps its leases',
     file: 'src/node/consensus/batch-rounds.ts',
-    find: 'else void this.#extendLeasesOfWideRound();',
+    find: 'this.#options.leases.extend(this.#leases ?? []);',
     replace: '',
     tests: [wide],
   },

@@ -168,6 +168,14 @@ export const wideCommandMutations: readonly Mutation[] = [
     tests: admission,
   },
   {
+    name: 'wide-deletes-stop-competing',
+    guarantee: 'a wide delete does not hold up the writers of its keys round after round',
+    file: 'src/node/consensus/batch-rounds.ts',
+    find: 'update.onRoundFailed();',
+    replace: '',
+    tests: admission,
+  },
+  {
     name: 'results-are-set-aside-once',
     guarantee: 'a slow transaction is not prepared again for ever',
     file: 'src/node/consensus/decide.ts',

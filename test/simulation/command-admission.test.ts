@@ -158,7 +158,8 @@ test('a TTL starts when its transaction runs, and not before it waits for a seco
 test('a wide DEL that the nodes are too slow to commit deletes key by key [slow]', () =>
   withSimCluster(
     {
-      wrapStore: (store, clock) => withRecordCost(store, clock, 1),
+      wrapStore: (store, clock) => withRecordCost(store, clock, 0.8),
+      nodes: 5,
       valueBytesMax: mebibyte,
       timing: { requestTimeoutMs: 1_000 },
     },
