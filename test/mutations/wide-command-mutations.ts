@@ -139,7 +139,7 @@ export const wideCommandMutations: readonly Mutation[] = [
     name: 'lease-cycles-expire',
     guarantee: 'batches that disagree on the order of leases do not wait for ever',
     file: 'src/node/consensus/key-leases.ts',
-    find: 'extensionCount++ < extensionsWhileWaitingMax',
+    find: '!this.#hasOutdatedOrder(next)',
     replace: 'true',
     tests: leases,
   },

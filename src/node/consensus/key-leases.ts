@@ -36,12 +36,6 @@ export interface Lease {
 /** Called about twice per lease term while a batch waits. `extended` means that the holder's update is slow. */
 type OnWait = (cause: 'taken' | 'extended') => void;
 
-/**
- * How often a batch extends its leases while it waits for another. They then expire, which ends any cycle of waits among batches that
- * disagree on the order, as they do while the compatibility level rises.
- */
-const extensionsWhileWaitingMax = 4;
-
 /** compat(0.12.0): the maximum number of leases of single keys. They are acquired one by one, and the first must not expire meanwhile. */
 const soleKeyLeasesMax = 64;
 
@@ -78,14 +72,12 @@ export class KeyLeases {
     const leases = this.#planLeases(recordKeys);
     // After a recent wait, asking all keepers would only disturb the node whose turn it is.
     let shouldAskAll = !recordKeys.some((key) => this.hasWaitedFor(key));
-    let extensionCount = 0;
     for (let heldCount = 0; ; heldCount++, shouldAskAll = true) {
       if (shouldAskAll) heldCount += await this.#acquireFree(leases.slice(heldCount));
       const next = leases[heldCount];
       if (next === undefined) return leases;
       for (let result; (result = await this.#request(next, 'may wait')) !== 'granted'; onWait(result))
-        if (heldCount > 0 && extensionCount++ < extensionsWhileWaitingMax)
-          this.extend(leases.slice(0, heldCount));
+        if (!this.#hasOutdatedOrder(next)) this.extend(leases.slice(0, heldCount));
     }
   }
 
@@ -103,6 +95,14 @@ export class KeyLeases {
       if (keeperId === config.id) localKeeper.release(config.id, id);
       else rpc.call([keeperId], request, timeoutMs, () => undefined);
     }
+  }
+
+  /**
+   * compat(0.12.0): whether the level has risen since the lease was planned. Newer batches wait in another order, so the leases that this one
+   * holds must be left to expire, or both could wait for ever.
+   */
+  #hasOutdatedOrder({ soleKey }: Lease): boolean {
+    return soleKey !== undefined && this.#getNodeContext().placement.level >= featureLevels.jointLeases;
   }
 
   /** Returns the leases in the order in which every node waits for them. */

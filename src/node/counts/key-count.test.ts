@@ -43,13 +43,15 @@ test('only the surroundings of the keys that a replica lacks are listed, and ove
     assert.ok(work.fetchedTokens < 200, `${work.fetchedTokens} tokens were fetched`);
   }));
 
-test('a count that lists keys stops once its client has given up [slow]', () =>
+test('a count that lists keys stops after some seconds if its client has left [slow]', () =>
   withCountStage({}, async (stage) => {
-    await stage.write(named(3_000, (n) => `a:${n}`));
+    await stage.write(named(9_000, (n) => `a:${n}`));
     // The indexes know no hash slots.
     const request = { scope: { prefixes: [bytes('')], excludedPrefixes: [] }, slots: { has: () => true } };
     const count = async (isDisconnected: boolean): Promise<string> =>
       (await stage.harness.node(1).countKeys({ ...request, client: { isDisconnected } })).kind;
+    assert.equal(await count(true), 'counted');
+    for (const number of [2, 3]) stage.harness.slowDown(number, 900);
     assert.deepEqual([await count(false), await count(true)], ['counted', 'unavailable']);
   }));
 

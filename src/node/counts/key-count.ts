@@ -44,6 +44,9 @@ export interface KeyCountOptions extends ScanCountOptions {
   readonly countRanges: (request: RangeCountRequest) => Promise<RangeCountOutcome>;
 }
 
+/** A client that has closed only its sending side, as `nc` does, looks as if it had left. It is given this long for each reply. */
+const halfClosedWaitMs = 5_000;
+
 /** See `NodeApi.countKeys`. */
 export async function countKeys(options: KeyCountOptions, request: CountRequest): Promise<CountOutcome> {
   const { groupKeys, partitioner } = options;
@@ -99,6 +102,7 @@ export async function countByScan(
     client,
     timeline,
   };
+  const startedAtMs = options.wallNow();
   let count = 0;
   for (let from: ScanPosition | undefined = allTokens.first; ;) {
     const page = await options.scan({ ...scanRequest, from });
@@ -111,7 +115,7 @@ export async function countByScan(
     from = page.next;
     if (from === undefined) break;
     // A client that has timed out will ask again, and the scans would pile up.
-    if (findDropCause(client, 'overload') !== undefined)
+    if (nowMs - startedAtMs > halfClosedWaitMs && findDropCause(client, 'overload') !== undefined)
       return { kind: 'unavailable', ...clientGoneRefusal, answered: 0, required: 0 };
     await options.yieldToEventLoop();
   }
