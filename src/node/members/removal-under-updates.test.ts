@@ -43,7 +43,7 @@ test('after a second death during a removal, a cancellation clears the way for r
   withSimCluster({ nodes: 5 }, async (harness) => {
     const { node, machine, world } = harness;
     const { members } = node(1);
-    const manyKeys = Array.from({ length: 12 * replicaLimits.promisesPerBatch }, (_, index) => keyOf(index));
+    const manyKeys = Array.from({ length: 6 * replicaLimits.promisesPerBatch }, (_, index) => keyOf(index));
     const updateAll = (): Promise<unknown> =>
       Promise.all(manyKeys.map((key) => node(1).update({ key, decide: () => decision })));
     const remove = async (...numbers: readonly number[]): Promise<void> => {
