@@ -108,8 +108,8 @@ export const joinedKeyMutations: readonly Mutation[] = [
     name: 'contended-intents-take-no-turn',
     guarantee: 'the intent of a contended key is left to the update that is in flight',
     file: 'src/node/transactions/deferred-intents.ts',
-    find: 'this.#options.isContended(key) ? Infinity : intentDeferralMsMax',
-    replace: 'intentDeferralMsMax',
+    find: ' && !heldDots.has(intent.dot)',
+    replace: '',
     tests: ['src/node/transactions/deferred-intents.test.ts'],
   },
   {

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { bytes, second, withSimCluster, type SimHarness } from '../../../test/support/node/sim-harness.ts';
+import { RequestTimeline } from '../../core/latency/request-timeline.ts';
 import type { UpdateInput } from '../requests/api/update-request.ts';
 
 const keyCount = 60;
@@ -34,13 +35,13 @@ for (const [title, nodes, nameOf, roundsMax] of [
         // Until the new groups are known to hold all their keys, an update may run twice.
         await harness.world.sleep(20 * second);
         await storeChain(harness, nameOf);
-        const ballots = new Set<unknown>();
+        const timeline = new RequestTimeline(() => 0, 'execution');
         let run = { fingerprint: '' as string | undefined, name: '', count: 0 };
         const key = bytes(nameOf(0));
         const outcome = await harness.node(1).updateKeys({
           key,
-          decide: (values, _, dot) => {
-            ballots.add(dot);
+          timeline,
+          decide: (values) => {
             const fingerprint = values.fingerprint?.();
             if (fingerprint !== run.fingerprint) run = { fingerprint, name: nameOf(0), count: 0 };
             while (run.name !== 'end') {
@@ -51,7 +52,7 @@ for (const [title, nodes, nameOf, roundsMax] of [
           },
         });
         assert.deepEqual(outcome.kind === 'done' ? outcome.result : outcome, keyCount);
-        assert.ok(ballots.size <= roundsMax, `${ballots.size} rounds`);
+        assert.ok(timeline.rounds >= 1 && timeline.rounds <= roundsMax, `${timeline.rounds} rounds`);
       }));
   }
 }

@@ -49,14 +49,14 @@ test('intents are rewritten later and together, urgent ones at once, and those o
   assert.deepEqual(await results, [true, true]);
 });
 
-test('the intent of a contended key is not rewritten while the key has an update in flight', () => {
+test('no intent of a transaction is rewritten while a contended key of it has an update in flight', () => {
   const node = new Coordinator();
-  void node.commit('contended', 1);
+  void node.commit('contended a', 1);
   node.advance(5 * intentDeferralMsMax);
   assert.deepEqual(node.rewrites, []);
   node.busyNames.clear();
   node.advance(intentDeferralMs);
-  assert.deepEqual(node.rewrites, ['contended']);
+  assert.deepEqual(node.rewrites, ['contended a']);
 });
 
 test('only a later chosen version makes the rewrite of an intent unnecessary', async () => {

@@ -3,9 +3,9 @@
  * rule T5 in docs/internals/consensus.md. The other keys are rewritten together, in one round. A crash loses only this list: the ledger and
  * the replicas' promises still lead to every intent.
  *
- * The delay is 10 to 20 ms, or about 200 ms if the key has an update in flight. On a contended key it lasts until that update ends, because
- * a rewrite would take a turn of its own. Meanwhile, a read through another node also reads the ledger. Nothing is deferred with regions, or
- * for a key that is watched, or not stored on this node.
+ * The delay is 10 to 20 ms, or about 200 ms if the key has an update in flight. If that key is contended, all intents of its transaction wait
+ * until the update ends: a rewrite would take a turn of its own, or preempt the node whose turn it is. Meanwhile, a read through another node
+ * also reads the ledger. Nothing is deferred with regions, or for a key that is watched, or not stored on this node.
  */
 
 import { compareDots, type Dot } from '../../core/record/dot.ts';
@@ -79,20 +79,19 @@ export class DeferredIntents {
       const intents = this.#intents;
       const due: Intent[] = [];
       this.#intents = new Map();
+      const { isBusy, isContended } = this.#options;
+      const heldDots = new Set<Dot>();
+      for (const { key, dot } of intents.values()) if (isBusy(key) && isContended(key)) heldDots.add(dot);
       for (const [name, intent] of intents) {
         intent.ageMs += intentDeferralMs;
-        if (intent.ageMs > this.#delayMsOf(intent.key)) due.push(intent);
+        const delayMs = isBusy(intent.key) ? intentDeferralMsMax : intentDeferralMs;
+        if (intent.ageMs > delayMs && !heldDots.has(intent.dot)) due.push(intent);
         else this.#intents.set(name, intent);
       }
       void this.#rewrite(due);
       this.#isScheduled = false;
       this.#schedule();
     });
-  }
-
-  #delayMsOf(key: NamedKey): number {
-    if (!this.#options.isBusy(key)) return intentDeferralMs;
-    return this.#options.isContended(key) ? Infinity : intentDeferralMsMax;
   }
 
   /** One unavailable key fails a joint rewrite. Its keys are then rewritten singly. */
