@@ -374,8 +374,8 @@ export interface AdmissionApi {
   readonly isSaturated: boolean;
   /** Calls `listener` with the number of stalls (process pauses and long waits for the disk): once immediately, and again after each stall. */
   watchStalls(listener: (stallCount: number) => void): void;
-  /** Whether the process has paused since stall number `stallCount`. A stall of the disk is no pause. */
-  hasPausedSince(stallCount: number): boolean;
+  /** How long ago the process began to pause after stall number `stallCount`; 0 if it has not. A stall of the disk is no pause. */
+  measurePauseAgeMs(stallCount: number): number;
   /**
    * True if the client may have given up during a recent stall (requests/admission/departed-clients.ts). Its request must not be executed,
    * because the client may since have written a newer value through another node.

@@ -350,8 +350,8 @@ export class DynamoNode implements NodeApi {
     this.#pipeline.coordinator.stallDetector.isAbandoned(client);
   readonly dropIfAbandoned: NodeApi['dropIfAbandoned'] = (client) =>
     this.#pipeline.coordinator.stallDetector.dropIfAbandoned(client);
-  readonly hasPausedSince: NodeApi['hasPausedSince'] = (stallCount) =>
-    this.#pipeline.coordinator.stallDetector.hasPausedSince(stallCount);
+  readonly measurePauseAgeMs: NodeApi['measurePauseAgeMs'] = (stallCount) =>
+    this.#pipeline.coordinator.stallDetector.measurePauseAgeMs(stallCount);
   readonly recordDrop: NodeApi['recordDrop'] = (cause) => recordDrop(this.#counters, undefined, cause);
 
   readonly health: NodeApi['health'] = () => this.#statusReporter.health();

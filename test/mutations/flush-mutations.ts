@@ -43,7 +43,7 @@ export const flushMutations: readonly Mutation[] = [
     name: 'background-flush-drops-later-commands',
     guarantee: 'a write that has waited behind a flush during a pause is dropped if its client has given up',
     file: flush,
-    find: '!hasRun || node.hasPausedSince(presence.stallCountAtSend)',
+    find: '!hasRun || node.measurePauseAgeMs(presence.stallCountAtSend) > 0',
     replace: '!hasRun',
     tests,
   },

@@ -262,16 +262,44 @@ test('the time that an HTTP client spends on its upload is no wait [slow]', (con
     assert.equal(await stage.read('k'), 'old');
   }));
 
-test('a reset drops and counts the commands that have not started, even if the client has left at once [slow]', (context) =>
-  withStage(context, false, async (stage) => {
-    const { socket } = stage.connect('redis');
-    void delays.disk(stage);
-    socket.sendFromClient('SET k old\r\nAPPEND k er\r\n');
-    await stage.world.sleep(1_000);
-    socket.destroy(new Error('ECONNRESET'));
-    await stage.world.sleep(2 * second);
-    assert.deepEqual([await stage.read('k'), stage.count('writes.dropped.reset')], ['old', 1]);
-  }));
+for (const [leavesAtMs, expected] of [
+  [1, ['older', 0]],
+  [100, ['missing', 1]],
+] as const) {
+  test(`a reset after ${leavesAtMs} ms ${leavesAtMs > 50 ? 'drops and counts' : 'spares'} the commands that have not started [slow]`, (context) =>
+    withStage(context, false, async (stage) => {
+      const { socket } = stage.connect('redis');
+      stage.slowDown(1, 100);
+      await stage.node(1).put({ key: bytes('awake'), value: bytes('') });
+      socket.sendFromClient('SET k old\r\nAPPEND k er\r\n');
+      await stage.world.sleep(leavesAtMs * 1_000);
+      socket.destroy(new Error('ECONNRESET'));
+      await stage.world.sleep(2 * second);
+      assert.deepEqual([await stage.read('k'), stage.count('writes.dropped.reset')], expected);
+    }));
+}
+
+for (const [pauseMs, expected] of [
+  [0, '1 1 1 1'],
+  [400, '1 1 1 1'],
+  [1_300, 'missing missing missing missing'],
+] as const) {
+  test(`a pipeline whose client closes at once, in a pause of ${pauseMs} ms, is ${pauseMs < 1_000 ? 'stored' : 'dropped'} whole [slow]`, (context) =>
+    withStage(context, false, async (stage) => {
+      const { socket, session } = stage.connect('redis');
+      const { scope } = stage.machine(1);
+      // The first reply provokes a reset.
+      context.mock.method(socket, 'write', () => void socket.destroy(new Error('EPIPE')));
+      scope?.pause();
+      socket.sendFromClient('INCR a\r\nSET b 1\r\nINCR c\r\nSET d 1\r\n');
+      socket.closeFromClient();
+      await stage.world.sleep(pauseMs * 1_000);
+      scope?.resume();
+      await stage.world.sleep(2 * second);
+      assert.equal((await Promise.all(['a', 'b', 'c', 'd'].map(stage.read))).join(' '), expected);
+      assert.equal(session?.server.sessions.has(session), false);
+    }));
+}
 
 test('a step-down drops the write of a client that has left at once, since it may read the error and resend [slow]', (context) =>
   withStage(context, false, async (stage) => {

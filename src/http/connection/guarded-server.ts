@@ -180,7 +180,12 @@ const departureTimers = new WeakMap<Socket, DepartureTimer>();
 function departureTimerOf(socket: Socket, { stalls }: ConnectionContext): DepartureTimer {
   const timer =
     departureTimers.get(socket) ??
-    new DepartureTimer(new ClientPresence(), stalls, processEventLoop.monotonicNow, acceptWaitMsOf(socket));
+    new DepartureTimer(
+      new ClientPresence(),
+      stalls,
+      { now: processEventLoop.monotonicNow, after: processEventLoop.after },
+      acceptWaitMsOf(socket),
+    );
   departureTimers.set(socket, timer);
   return timer;
 }

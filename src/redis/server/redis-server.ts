@@ -152,10 +152,7 @@ export function createRedisFrontend(options: {
       defaultMode:
         config.isClusterModeDefault === true && origin.isProxied !== true ? 'cluster' : 'standalone',
     });
-    const connection = new RedisConnection(socket, session, context);
-    sessions.add(session);
-    connections.add(connection);
-    socket.once('close', () => {
+    const connection = new RedisConnection(socket, session, context, () => {
       sessions.delete(session);
       session.subscriptions.clear();
       server.monitors.delete(session);
@@ -163,6 +160,8 @@ export function createRedisFrontend(options: {
       connections.delete(connection);
       if (connections.size === 0) onAllClosed?.();
     });
+    sessions.add(session);
+    connections.add(connection);
     return session;
   }
 

@@ -392,7 +392,7 @@ export class Session implements WaitingClient {
   onDisconnect(): void {
     this.isDisconnected = true;
     this.waiter?.onDisconnect();
-    if (!this.presence.hasLeftAtOnce) this.#giveUpController?.abort();
+    this.presence.whenGivenUp(() => this.#giveUpController?.abort());
   }
 
   /** A signal for forwarded requests. It is aborted once the client has disconnected, and may have given up. */

@@ -18,11 +18,10 @@ export function watchGiveUp(socket: Socket, presence: ClientPresence): AbortSign
 
 function createSignal(socket: Socket, presence: ClientPresence | undefined): AbortSignal {
   const controller = new AbortController();
-  const abort = (): void => {
-    if (presence?.hasLeftAtOnce !== true) controller.abort();
-  };
-  if (socket.destroyed || socket.readableEnded) abort();
-  else socket.once('end', abort).once('close', abort);
+  const abort = (): void => controller.abort();
+  const onLeft = (): void => (presence === undefined ? abort() : presence.whenGivenUp(abort));
+  if (socket.destroyed || socket.readableEnded) onLeft();
+  else socket.once('end', onLeft).once('close', onLeft);
   // Each pipelined request listens to the signal.
   setMaxListeners(0, controller.signal);
   signals.set(presence ?? socket, controller.signal);

@@ -3,7 +3,8 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { ClientPresence } from '../../node/requests/admission/departed-clients.ts';
+import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
+import { ClientPresence, unattendedWaitMsMax } from '../../node/requests/admission/departed-clients.ts';
 import { DepartureTimer } from './departure-timer.ts';
 import { acceptWaitMsOf } from './listen-backlog.ts';
 
@@ -12,17 +13,24 @@ test('a client that has waited in the listen backlog may have given up, although
   context.mock.method(performance, 'now', () => nowMs);
   const stalls = {
     drainedStallCount: 0,
-    hasPausedSince: () => false,
-    shortPauses: { measureUnreadMs: () => 0 },
+    measurePauseAgeMs: () => 0,
+    shortPauses: { measureUnreadMs: () => 0, measureUnpolledMs: () => 0 },
   };
   const verdicts: boolean[] = [];
   const server = createServer((socket) => {
     // The node is so busy that each tick takes 20 ms.
     nowMs += 20;
     socket.once('data', () => {
-      const timer = new DepartureTimer(new ClientPresence(), stalls, () => nowMs, acceptWaitMsOf(socket));
+      const clock = new ManualClock();
+      const timer = new DepartureTimer(
+        new ClientPresence(),
+        stalls,
+        { now: () => nowMs, after: (ms, callback) => clock.startTimer(ms, callback) },
+        acceptWaitMsOf(socket),
+      );
       timer.onIdleInput(nowMs);
       timer.onClientLeft();
+      clock.advance(unattendedWaitMsMax);
       verdicts.push(timer.presence.hasLeftAtOnce);
     });
   });

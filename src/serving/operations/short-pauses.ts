@@ -16,6 +16,8 @@ export class ShortPauses {
   readonly #clock: Pick<Clock, 'monotonicNow' | 'startTimer'>;
   /** Undefined while not watching. */
   #checkedAtMs: number | undefined;
+  /** The check before that. The sockets have been polled since. */
+  #polledAfterMs = 0;
   /** The gap between the last two checks by the timer, if it was a pause. Input may stay unread through two pauses in a row. */
   #precedingPauseMs = 0;
   #latest = { startMs: Number.NEGATIVE_INFINITY, endMs: Number.NEGATIVE_INFINITY };
@@ -32,6 +34,7 @@ export class ShortPauses {
     const nowMs = this.#check();
     const gapMs = nowMs - (this.#checkedAtMs ?? nowMs);
     this.#precedingPauseMs = gapMs < pauseMsMin ? 0 : gapMs;
+    this.#polledAfterMs = this.#checkedAtMs ?? nowMs;
     this.#checkedAtMs = nowMs;
     this.#cancelCheck = this.#clock.startTimer(checkIntervalMs, () => this.watch());
   }
@@ -47,6 +50,11 @@ export class ShortPauses {
     const readAtMs = this.#check() - agoMs;
     const recent = [this.#previous, this.#latest].filter(({ endMs }) => readAtMs < endMs + catchUpMs);
     return Math.max(0, ...recent.map(({ startMs, endMs }) => Math.min(readAtMs, endMs) - startMs));
+  }
+
+  /** For how long an EOF that is read now may have been pending. */
+  measureUnpolledMs(): number {
+    return this.#checkedAtMs === undefined ? 0 : this.#clock.monotonicNow() - this.#polledAfterMs;
   }
 
   /** Returns the time. Only the timer ends a pause, since the sockets may not have been polled before it fires. */

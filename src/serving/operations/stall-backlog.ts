@@ -22,10 +22,10 @@ const idleTicksMin = 4;
 export class StallBacklog {
   /** The number of stalls whose backlog has been fully read. Any input that is read from now on was sent after these stalls. */
   drainedStallCount = 0;
-  readonly shortPauses: Pick<EventLoop['shortPauses'], 'measureUnreadMs'>;
-  readonly #node: Pick<AdmissionApi, 'hasPausedSince'>;
+  readonly shortPauses: Pick<EventLoop['shortPauses'], 'measureUnreadMs' | 'measureUnpolledMs'>;
+  readonly #node: Pick<AdmissionApi, 'measurePauseAgeMs'>;
 
-  constructor(node: Pick<AdmissionApi, 'watchStalls' | 'hasPausedSince'>, eventLoop: EventLoop) {
+  constructor(node: Pick<AdmissionApi, 'watchStalls' | 'measurePauseAgeMs'>, eventLoop: EventLoop) {
     this.#node = node;
     this.shortPauses = eventLoop.shortPauses;
     node.watchStalls((stallCount) => {
@@ -34,9 +34,9 @@ export class StallBacklog {
     });
   }
 
-  /** Whether a pause of the process may have delayed input that was read at this `drainedStallCount`. */
-  hasPausedSince(stallCount: number): boolean {
-    return this.#node.hasPausedSince(stallCount);
+  /** How long ago a pause of the process began that may have delayed input which was read at this `drainedStallCount`; 0 if none did. */
+  measurePauseAgeMs(stallCount: number): number {
+    return this.#node.measurePauseAgeMs(stallCount);
   }
 
   async #drain(stallCount: number, eventLoop: EventLoop): Promise<void> {

@@ -448,7 +448,7 @@ export class MemoryNode implements NodeApi {
 
   isAbandoned: NodeApi['isAbandoned'] = () => false;
   dropIfAbandoned: NodeApi['dropIfAbandoned'] = () => false;
-  hasPausedSince: NodeApi['hasPausedSince'] = () => false;
+  measurePauseAgeMs: NodeApi['measurePauseAgeMs'] = () => 0;
   recordDrop: NodeApi['recordDrop'] = () => {};
 
   watchStalls(listener: (stalls: number) => void): void {

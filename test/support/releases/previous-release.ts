@@ -48,9 +48,9 @@ const renamedMembers: readonly RenamedMember[] = [
   { file: 'core/record/record.ts', type: 'StoredRecord', former: 'isOpen', present: 'isIntent' },
 ];
 
-/** What today's frontends call, and releases before 0.8.0 lack. Later releases hide these with fields of their own. */
+/** What today's frontends call, and earlier releases lack. Later releases hide these with fields of their own. */
 const admissionDefaults: Partial<AdmissionApi> & ThisType<AdmissionApi> = {
-  hasPausedSince: () => true,
+  measurePauseAgeMs: () => Infinity,
   recordDrop: () => {},
   dropIfAbandoned(client) {
     return this.isAbandoned(client);

@@ -323,14 +323,16 @@ test('large values are written a few at a time, in order, and not for a disconne
   assert.deepEqual(told, ['e stopping']);
 });
 
-for (const [hasLeftAtOnce, ahead, expected] of [
-  [false, 'its own', 'client-gone'],
-  [false, "another client's", 'client-gone'],
-  [true, 'its own', 'started'],
-  [true, "another client's", 'client-gone'],
+for (const [hasLeftAtOnce, ahead, waitMs, expected] of [
+  [false, 'its own', 0, 'client-gone'],
+  [false, "another client's", 0, 'client-gone'],
+  [true, 'its own', 1_001, 'started'],
+  [true, "another client's", 1_000, 'started'],
+  [true, "another client's", 1_001, 'client-gone'],
 ] as const) {
-  test(`a large write of a client that has left ${hasLeftAtOnce ? 'at once' : 'later'}, behind ${ahead}: ${expected}`, () => {
-    const limiter = new LargeWriteLimiter({ clock: new ManualClock(), observer: silentObserver });
+  test(`a large write of a client that has left ${hasLeftAtOnce ? 'at once' : 'later'}, ${waitMs} ms behind ${ahead}: ${expected}`, () => {
+    const clock = new ManualClock();
+    const limiter = new LargeWriteLimiter({ clock, observer: silentObserver });
     const value = new Uint8Array(replicaLimits.largeWriteBytesMax);
     const presence = Object.assign(new ClientPresence(), { hasLeftAtOnce });
     const client = { isDisconnected: true, presence };
@@ -339,6 +341,7 @@ for (const [hasLeftAtOnce, ahead, expected] of [
     const told: string[] = [];
     for (const write of [first, second])
       limiter.acquire(write, { start: () => told.push('started'), refuse: (reason) => told.push(reason) });
+    clock.advance(waitMs);
     limiter.release(first);
     assert.deepEqual(told, ['started', expected]);
     assert.equal(presence.hasDroppedWrite, expected !== 'started');

@@ -1,29 +1,18 @@
 /**
  * Decides whether a request still runs after its client has closed the connection.
  *
- * A client that has given up may have written again through another node, and its old write must not replace the new one. But a client
- * that closes right after sending, such as `nc` or a proxy that half-closes, has not given up. The first matching row applies:
+ * A client that has *given up* may have written again through another node, and its old write must not replace the new one. A client that
+ * has *left at once*, such as `nc` or a script that reads no replies, expects its writes to run. The frontends tell the two apart
+ * (serving/operations/departure-timer.ts).
  *
- *   the client                    the request                                          outcome
- *   is connected                                                                       runs
- *   has left                      is a large write, queued behind other clients' ones  dropped: large-writes
- *   has left                      needs a new timestamp after a stall                  dropped: pause or disk (timestamp-queue.ts)
- *   has left                      may have been sent before a recent freeze was found  dropped: pause
- *   has left at once                                                                   runs
- *   has left                      is queued for admission, or behind its large writes  dropped: overload
- *   has left                      has waited long for its key's timestamp              dropped: replicas (timestamp-query.ts)
- *   has left                      may have been sent before a recent stall ended       dropped: pause or disk
- *   has left, and lost a write                                                         dropped: earlier-drop
- *   has left                                                                           runs
+ * A client that has given up loses each write that was delayed, for one of the causes in `dropReasons`, and all its later commands. A client
+ * that has left at once loses a write only if that write
  *
- * The frontends measure whether a client has left at once (serving/operations/departure-timer.ts). They start no further command of a
- * connection that has lost a write (earlier-drop), or that has been reset (reset).
+ * - has waited over a second behind other clients' large writes (large-write-limiter.ts),
+ * - needs a new timestamp after a stall (timestamp-queue.ts), or
+ * - may have been sent before a freeze. A freeze is found only afterwards, so a client that gave up during it seems to have left at once.
  *
- * "At once" means within 50 ms of the connection's oldest unanswered request, and a stall lasts at least 250 ms. A client has not left at
- * once if the node disconnected it, or could not time its close: behind a long pipeline, or after 100 ms in a pause or the listen backlog.
- * A freeze is found only afterwards, and every client that gave up during it seems to have left at once.
- * A client looks connected until its EOF is read, so a write still runs after a pause too short to be a stall, or at the end of such a
- * pipeline.
+ * A client looks connected until its EOF is read, so a write still runs if its EOF is hidden behind a long pipeline.
  */
 
 import type { RequestTimeline } from '../../../core/latency/request-timeline.ts';
@@ -47,13 +36,28 @@ export interface WaitingClient {
   readonly timeline?: RequestTimeline | undefined;
 }
 
+/** How long the write of a client that has left may wait, if the node cannot rule out that the client gave up. */
+export const unattendedWaitMsMax = 1_000;
+
 /** When a client has sent its requests, and how it has left. All requests of a connection share one. */
 export class ClientPresence {
   /** The number of stalls (stall-detector.ts) that are known to have ended before the client sent its latest request. */
   stallCountAtSend = 0;
-  /** Whether the client is known to have closed the connection right after sending, without waiting for a reply. */
+  /** Whether the client counts as having closed the connection right after sending. `onGiveUp` can revoke that. */
   hasLeftAtOnce = false;
   hasDroppedWrite = false;
+  #giveUpListeners: (() => void)[] | undefined;
+
+  /** For a client that has left: calls `listener` once it counts as having given up, which may be now or never. */
+  whenGivenUp(listener: () => void): void {
+    if (this.hasLeftAtOnce) (this.#giveUpListeners ??= []).push(listener);
+    else listener();
+  }
+
+  onGiveUp(): void {
+    this.hasLeftAtOnce = false;
+    for (const listener of this.#giveUpListeners?.splice(0) ?? []) listener();
+  }
 
   onDrop(): void {
     this.hasDroppedWrite = true;
@@ -79,7 +83,6 @@ export function findDropCause(
   delay: Delay | undefined,
 ): DropCause | undefined {
   if (client?.isDisconnected !== true) return undefined;
-  // This wait may last many seconds, and the write gets its timestamp only afterwards.
   if (delay === 'large-writes') return delay;
   const { presence } = client;
   if (typeof delay === 'object' && delay.countAtFreeze > (presence?.stallCountAtSend ?? Infinity))

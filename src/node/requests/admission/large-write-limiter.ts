@@ -12,7 +12,7 @@ import { replicaLimits } from '../../replica-limits.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import type { RefusalReason } from './admission-gate.ts';
 import type { WriteRequest } from '../api/client-request.ts';
-import { findDropCause, recordDrop, type Delay } from './departed-clients.ts';
+import { findDropCause, recordDrop, unattendedWaitMsMax, type Delay } from './departed-clients.ts';
 import type { Observer } from '../../../ports/observer.ts';
 
 /** Exactly one callback is called, once: `start` when the write is admitted, otherwise `refuse`. */
@@ -25,6 +25,7 @@ interface QueuedWrite extends AdmissionCallbacks {
   readonly write: WriteRequest;
   /** Undefined if the write did not have to wait. */
   readonly delay: Delay | undefined;
+  readonly queuedAtMs: number;
   readonly deadlineMs: number;
 }
 
@@ -52,8 +53,9 @@ export class LargeWriteLimiter {
   /** Queues a write, which may be admitted before this call returns. After `start` has been called, the caller must call `release` once. */
   acquire(write: WriteRequest, callbacks: AdmissionCallbacks): void {
     const waitMsMax = write.options?.timeoutMs ?? replicaLimits.largeWriteWaitMsMax;
-    const deadlineMs = this.#clock.monotonicNow() + waitMsMax;
-    this.#queue.push({ ...callbacks, write, deadlineMs, delay: this.#findDelay(write) });
+    const queuedAtMs = this.#clock.monotonicNow();
+    const deadlineMs = queuedAtMs + waitMsMax;
+    this.#queue.push({ ...callbacks, write, queuedAtMs, deadlineMs, delay: this.#findDelay(write) });
     if (this.#queue.length === 1) this.#startNext();
   }
 
@@ -89,11 +91,13 @@ export class LargeWriteLimiter {
       const { value, client } = next.write;
       if (!this.#hasRoomFor(value.length)) return;
       this.#queue.shift();
-      const dropCause = findDropCause(client, next.delay);
+      const nowMs = this.#clock.monotonicNow();
+      const isBrief = next.delay !== undefined && nowMs - next.queuedAtMs <= unattendedWaitMsMax;
+      const dropCause = findDropCause(client, isBrief ? 'overload' : next.delay);
       if (dropCause !== undefined) {
         recordDrop(this.#observer, client, dropCause);
         next.refuse('client-gone');
-      } else if (this.#clock.monotonicNow() >= next.deadlineMs) next.refuse('too-late');
+      } else if (nowMs >= next.deadlineMs) next.refuse('too-late');
       else {
         this.#inFlight.set(next.write, value.length);
         this.#bytesInFlight += value.length;

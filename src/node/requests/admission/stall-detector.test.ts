@@ -122,7 +122,7 @@ test('a disk stall and each write that it drops are counted and logged, and the 
   stallDetector.watchSave(save);
   clock.advance(300);
   await save;
-  assert.equal(stallDetector.hasPausedSince(0), false);
+  assert.equal(stallDetector.measurePauseAgeMs(0), 0);
   const client = leftAfterStalls(0);
   assert.ok(stallDetector.dropIfAbandoned(client));
   clock.advance(6_000);

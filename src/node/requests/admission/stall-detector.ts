@@ -20,6 +20,7 @@ import {
   findDropCause,
   mayHaveSentBefore,
   recordDrop,
+  unattendedWaitMsMax,
   type Stall,
   type WaitingClient,
 } from './departed-clients.ts';
@@ -34,6 +35,8 @@ const eofWaitMs = 50;
 const eofWaitTicks = 3;
 /** The length of the period after a stall during which writes are delayed. */
 const postStallPeriodMs = 5_000;
+/** This many pauses last longer than any write that a departed client may still expect to run. */
+const pausesKeptMax = unattendedWaitMsMax / stallMsMin + 1;
 
 interface StallDetectorOptions {
   readonly clock: Clock;
@@ -53,8 +56,8 @@ export class StallDetector {
   #stallEndedAtMs = Number.NEGATIVE_INFINITY;
   #stallCount = 0;
   #latestStall: Stall | undefined;
-  /** The value of `#stallCount` after the latest pause of the process. */
-  #stallCountAtPause = 0;
+  /** The latest pauses of the process, each with the value of `#stallCount` after it. */
+  #pauses: readonly { readonly stallCount: number; readonly startedAtMs: number }[] = [];
   #stallCountAtFreeze = 0;
   readonly #listeners: ((stallCount: number) => void)[] = [];
   #cancelCheck: CancelTimer = () => undefined;
@@ -85,7 +88,7 @@ export class StallDetector {
     return this.#hasRecentStall;
   }
 
-  /** The number of stalls so far, for a later call of `hasPausedSince`. */
+  /** The number of stalls so far, for a later call of `dropIfDisconnected`. */
   pollStallCount(): number {
     this.#checkForStall();
     return this.#stallCount;
@@ -112,10 +115,11 @@ export class StallDetector {
     return true;
   }
 
-  /** See `AdmissionApi.hasPausedSince`. */
-  hasPausedSince(stallCount: number): boolean {
+  /** See `AdmissionApi.measurePauseAgeMs`. */
+  measurePauseAgeMs(stallCount: number): number {
     this.#checkForStall();
-    return this.#stallCountAtPause > stallCount;
+    const first = this.#pauses.find((pause) => pause.stallCount > stallCount);
+    return first === undefined ? 0 : this.#lastSeenMs - first.startedAtMs;
   }
 
   /** Counts a stall if a save of the clock's bound takes long. Call it before awaiting `save`, so that the stall is known by then. */
@@ -179,8 +183,9 @@ export class StallDetector {
     this.#seenFreezeCount = this.#freezeDetector.freezeCount;
     if (gapMs < stallMsMin) return;
     this.#observer.count('standstills');
-    this.#stallCountAtPause = this.#stallCount + 1;
-    if (wasFrozen) this.#stallCountAtFreeze = this.#stallCountAtPause;
+    const stallCount = this.#stallCount + 1;
+    this.#pauses = [...this.#pauses, { stallCount, startedAtMs: nowMs - gapMs }].slice(-pausesKeptMax);
+    if (wasFrozen) this.#stallCountAtFreeze = stallCount;
     this.#recordStall('pause');
   }
 

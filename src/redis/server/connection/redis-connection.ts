@@ -59,6 +59,7 @@ export class RedisConnection implements Requester {
   readonly session: Session;
   readonly #socket: ClientSocket;
   readonly #context: RedisConnectionContext;
+  readonly #onClosed: () => void;
   readonly #parser: RequestParser;
   readonly #heldInput: HeldInput;
   readonly #queue = new PendingQueue();
@@ -79,6 +80,8 @@ export class RedisConnection implements Requester {
   /** Whether new input has to wait, in the socket or as held input, and whether it had to since the connection was last idle. */
   #isThrottled = false;
   #wasThrottled = false;
+  /** Whether input has had to wait for the parser since the connection was last idle. */
+  #hasParsedLate = false;
   /** The writes that have been accepted since the connection last had no request. A transaction counts once. */
   #writeCountSinceIdle = 0;
   /** Whether a cancelled request has got no reply. The client would take any later reply for that one. */
@@ -96,7 +99,9 @@ export class RedisConnection implements Requester {
   #backlogMeter: BacklogMeter | undefined;
   #wasAtLimit = false;
 
-  constructor(socket: ClientSocket, session: Session, context: RedisConnectionContext) {
+  /** `onClosed` is called once the socket has closed, and no further request will start. */
+  constructor(socket: ClientSocket, session: Session, context: RedisConnectionContext, onClosed: () => void) {
+    this.#onClosed = onClosed;
     this.#socket = socket;
     this.session = session;
     session.push = (reply) => this.#push(reply);
@@ -110,7 +115,7 @@ export class RedisConnection implements Requester {
     this.#departure = new DepartureTimer(
       session.presence,
       context.stalls,
-      session.server.wallNow,
+      { now: session.server.wallNow, after: session.server.after },
       acceptWaitMsOf(socket),
     );
     this.#memory = new ConnectionMemory(session, this.#queue, context);
@@ -129,7 +134,7 @@ export class RedisConnection implements Requester {
     socket.on('drain', () => this.#onDrain());
     socket.on('timeout', () => this.#onTimeout());
     socket.on('error', () => this.#onError());
-    socket.on('close', () => this.#onClose());
+    socket.on('close', () => this.#onSocketClosed());
   }
 
   /** Stops accepting requests, and closes the connection once all pending replies are sent. */
@@ -223,6 +228,7 @@ export class RedisConnection implements Requester {
   }
 
   destroy(): void {
+    if (this.#stage < stages.ending) this.#departure.onNodeClosed();
     this.#socket.destroy();
   }
 
@@ -311,6 +317,7 @@ export class RedisConnection implements Requester {
     if (Math.abs(nowMs - stats.rates.sampledAtMs) >= sampleIntervalMs) stats.rates.record(nowMs, stats);
     if (this.#needsInput && this.#queue.length === 0 && !this.#isLeaving) {
       this.#wasThrottled = false;
+      this.#hasParsedLate = false;
       if (!this.#hasPartialRequest) this.#writeCountSinceIdle = 0;
       this.#departure.onIdleInput(nowMs);
     } else this.#departure.onPipelinedInput();
@@ -321,6 +328,7 @@ export class RedisConnection implements Requester {
     else this.#parser.push(chunk);
     this.#needsInput = false;
     this.#pump();
+    this.#hasParsedLate ||= !this.#needsInput;
     if (!this.#needsInput) this.#measureBacklog();
     if (this.#isLeaving) this.#closeIfDone();
   }
@@ -332,10 +340,18 @@ export class RedisConnection implements Requester {
     this.#heldInput.hasEnded = this.#heldInput.bytes >= hiddenEndBytesMin && !this.session.waiter?.isBlocked;
     if (this.#heldInput.hasEnded) return;
     this.#advanceTo(stages.halfClosed);
-    this.#departure.onClientLeft();
+    this.#onClientLeft();
     // A client that half-closes may have stopped waiting for replies, so its queued and blocked requests may be cancelled.
     this.session.onDisconnect();
     if (this.#needsInput) this.stop();
+  }
+
+  #onClientLeft(): void {
+    const { queuedAtMs = 0, startedAtMs = 0 } = this.#queue.head ?? {};
+    const parsedAtMs = queuedAtMs || startedAtMs;
+    if (parsedAtMs > 0 && !this.#hasParsedLate)
+      this.#departure.onOldestRequest(this.session.server.monotonicNow() - parsedAtMs);
+    this.#departure.onClientLeft();
   }
 
   #onDrain(): void {
@@ -636,6 +652,7 @@ export class RedisConnection implements Requester {
     const expectsInput = this.#hasPartialRequest || mayBeSending;
     if (this.#isLeaving && this.#needsInput && !expectsInput) this.#advanceTo(stages.finishing);
     if (this.#stage !== stages.finishing) return;
+    if (this.#socket.closed) return this.#close();
     this.#advanceTo(stages.ending);
     // Half-close and discard the remaining input first. Closing a socket with unread input resets the connection, and the client could lose
     // the last reply. A client that is still sending has not even read the earlier ones.
@@ -664,7 +681,7 @@ export class RedisConnection implements Requester {
   #disconnect(reason: string): void {
     if (this.#stage === stages.closed) return;
     this.#context.observer.count(`redis.disconnected.${reason}`);
-    if (reason === 'socket_error') this.#departure.onClientLeft();
+    if (reason === 'socket_error') this.#onClientLeft();
     else this.#departure.onNodeClosed();
     this.#socket.destroy();
   }
@@ -678,7 +695,18 @@ export class RedisConnection implements Requester {
     if (this.#waitingRequest?.isWrite === true) node.recordDrop('reset');
   }
 
-  #onClose(): void {
+  /** The first reply to a client that has left at once provokes a reset. Its requests still run, as after a half-close. */
+  #onSocketClosed(): void {
+    if (this.#stage >= stages.ending) return this.#close();
+    this.session.presence.whenGivenUp(() => this.#close());
+    if (this.#stage === stages.closed) return;
+    this.#isWriteBlocked = false;
+    this.#onEnd();
+    this.#scheduleFlush();
+  }
+
+  #close(): void {
+    if (this.#stage === stages.closed) return;
     this.#advanceTo(stages.closed);
     this.#backlogMeter?.update({ isAtLimit: false });
     this.#orphans = new OrphanedRequests(this.#queue, this.#context);
@@ -690,6 +718,7 @@ export class RedisConnection implements Requester {
     this.#heldInput.clear();
     this.#memory.close();
     this.#argumentMemory.close();
+    this.#onClosed();
   }
 }
 

@@ -64,7 +64,7 @@ export class Flush {
     this.#label = scope === 'all' ? 'FLUSHALL' : `FLUSHDB of database ${server.database.index}`;
     this.#startMs = Math.floor(Math.min(node.timestampNow(), getAbandonedFlushStartMs(session) ?? Infinity));
     // This also notices a pause that has only just ended, which `isAbandoned` does not.
-    node.hasPausedSince(presence.stallCountAtSend);
+    node.measurePauseAgeMs(presence.stallCountAtSend);
     this.#mayBeLate = this.#isPastDeadline || this.#isNodeDelayed();
   }
 
@@ -153,7 +153,7 @@ export class Flush {
     const { node, presence } = this.#session;
     const hasRun = await this.#mayRun;
     if (hasRun) this.#queue.release();
-    if (!hasRun || node.hasPausedSince(presence.stallCountAtSend)) this.#dropLaterCommands();
+    if (!hasRun || node.measurePauseAgeMs(presence.stallCountAtSend) > 0) this.#dropLaterCommands();
   }
 
   /** Whether the node is overloaded or has just stalled, so that it drops the writes of a client that has given up. */
