@@ -89,6 +89,8 @@ export interface OperationContext {
   forKey?(key: Buffer, database: number, use?: 'once'): KeyHandle;
   /** The `lastValueTime` (core/record/history.ts) of a key of an atomic update; undefined for a key in a key group. */
   findLastValueTime?(key: Buffer): HlcTime | undefined;
+  /** Whether this run of an atomic update has accessed a key of its database. */
+  hasOpened?(key: Buffer): boolean;
   /** The meter of the command, script or transaction that is running; absent if its memory is not limited. */
   meter?: OperationMeter | undefined;
   /** Is charged with what the run holds; absent if the size of the request bounds that. */

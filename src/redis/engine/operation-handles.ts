@@ -326,6 +326,10 @@ export class OperationHandles implements OperationContext {
     return { keys: [...keysByName.values()].filter(exists), cursor: listing.cursor };
   }
 
+  hasOpened(name: Buffer): boolean {
+    return this.#findEntry(replaceEmptyKey(toStoredKey(this.#operation.server.database, name))) !== undefined;
+  }
+
   #findEntry(storedKey: Uint8Array): HandleEntry | undefined {
     return equalBytes(storedKey, this.#firstEntry.storedKey)
       ? this.#firstEntry

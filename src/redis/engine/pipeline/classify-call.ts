@@ -8,7 +8,13 @@ import { CommandError } from '../../protocol/reply.ts';
 import { deservesTrialRead } from '../../lua/scripts/trial-reads.ts';
 import type { Session } from '../../server/session.ts';
 import { Transaction } from '../transactions/transaction.ts';
-import { isSimpleWrite, requestKinds, type OrderedRequest, type RequestKind } from './order-rules.ts';
+import {
+  isScriptOrWakingWrite,
+  isSimpleWrite,
+  requestKinds,
+  type OrderedRequest,
+  type RequestKind,
+} from './order-rules.ts';
 
 export type CallOrder = Pick<OrderedRequest, 'kind' | 'token' | 'tokens' | 'lane' | 'isUnordered'>;
 
@@ -28,13 +34,18 @@ export function classifyCall(session: Session, call: Call): CallOrder {
       ? withoutKey(classifyTransactionCommand(session, command.name))
       : classifyCommand(session, call);
   const relaxed = session.server.unorderedPrefixes.length === 0 ? order : relaxOrder(session, call, order);
-  if (!isSimpleWrite(relaxed) || !isUnorderedWrite(session, extractKeys(command, call.args)[0]))
+  const isSimple = isSimpleWrite(relaxed) || relaxed.kind === requestKinds.read;
+  if (!isSimple || !mayLiftOrder(session) || !isUnordered(session, extractKeys(command, call.args)[0]))
     return relaxed;
   return { ...relaxed, kind: toUnorderedKind(relaxed.kind), isUnordered: true };
 }
 
-/** Whether the settings exempt a simple write to this key from waiting for writes to other keys. */
-export function isUnorderedWrite({ server }: Session, key: Uint8Array | undefined): boolean {
+function mayLiftOrder({ server }: Session): boolean {
+  return server.transactions === 'batch' || server.unorderedPrefixes.length > 0;
+}
+
+/** Whether the settings exempt a read or a simple write of this key from waiting for writes to other keys. */
+export function isUnordered({ server }: Session, key: Uint8Array | undefined): boolean {
   return server.transactions === 'batch' || (key !== undefined && isUnorderedKey(server, key));
 }
 
@@ -99,7 +110,8 @@ function classifyByKeys(session: Session, call: Call): CallOrder {
 function classifySingleKey(session: Session, { command, args }: Call, key: Buffer): RequestKind {
   const { flags, script, mayWake = false, isBlind, deletesKeys } = command;
   if (flags[0] === 'readonly') return script === undefined ? requestKinds.read : requestKinds.orderedRead;
-  if (typeof mayWake === 'function' ? mayWake(args) : mayWake) return requestKinds.orderedWrite;
+  if (typeof mayWake === 'function' ? mayWake(args) : mayWake)
+    return script === undefined ? requestKinds.wakingWrite : requestKinds.script;
   if (deletesKeys === true) return requestKinds.deletion;
   return isBlind?.(args) === true
     ? classifyBlindWrite(session.node, session.toStoredKey(key))
@@ -115,18 +127,18 @@ export function classifyBlindWrite(node: Session['node'], storedKey: Uint8Array)
 
 /** Applies `redisUnordered` to the usual order of a call. */
 function relaxOrder(session: Session, call: Call, order: CallOrder): CallOrder {
-  const { read, orderedRead, orderedWrite, unorderedWrite, exclusive } = requestKinds;
+  const { read, orderedRead, unorderedWrite, exclusive } = requestKinds;
   const { command, args } = call;
   const { kind } = order;
-  if ((kind === orderedWrite || kind === orderedRead) && hasOnlyUnorderedKeys(session, call))
-    return { ...order, kind: kind.isWrite ? unorderedWrite : read };
+  if ((isScriptOrWakingWrite(order) || kind === orderedRead) && hasOnlyUnorderedKeys(session, call))
+    return { ...order, kind: kind.isWrite ? unorderedWrite : read, isUnordered: true };
   if (command.name === 'mget' && args.length <= 1 + unorderedKeysMax && hasOnlyUnorderedKeys(session, call)) {
     const tokens = args.slice(1).map((key) => session.node.partitioner.tokenOf(session.toStoredKey(key)));
-    return { ...withoutKey(read), tokens };
+    return { ...withoutKey(read), tokens, isUnordered: true };
   }
   if (kind !== exclusive || !(session.transaction instanceof Transaction)) return order;
   const token = findUnorderedToken(session, session.transaction.calls);
-  return token === undefined ? order : { kind: unorderedWrite, token, lane: undefined };
+  return token === undefined ? order : { kind: unorderedWrite, token, lane: undefined, isUnordered: true };
 }
 
 /** Returns undefined unless all calls use the same unordered key, and none of them would wait for all requests, or hold any, on its own. */

@@ -1,15 +1,13 @@
 /**
- * Decides which requests can be members of a merge (scheduler.ts): those that would run as one atomic update on their own, and plain
- * writes between them.
+ * Decides which requests can be members of a merge (select-merge.ts): those that would run as one atomic update on their own, plain writes,
+ * and reads of one key.
  *
- * A merge of several records yields to other clients. It ends before a record that is contended, or that another node has updated in the
- * last second. If it meets contention after it has started, its members run one by one, in order.
- *
- * The exception is a merge whose first member declares several records, as the scripts of a queue do. That member would have to compete for
- * those records even on its own. So the whole merge competes for them, and is split up only after 100 ms of CPU time.
+ * A merge of several records *yields* to other clients: if it meets contention after it has started, it is refused. A merge that is known to
+ * have contended records, or is part of a refused one, *competes* for its records instead, and is split up only after 100 ms of CPU time.
  */
 
 import { StoreError } from '../../../core/errors.ts';
+import { replicaLimits } from '../../../node/replica-limits.ts';
 import { clientLimits } from '../../../serving/client-limits.ts';
 import { toBinaryText } from '../../../values/text-codec.ts';
 import { authorizeCall } from '../authorize-call.ts';
@@ -19,10 +17,16 @@ import { listCalls, type PendingRequest } from '../../server/connection/pending-
 import { planCall, type MergeKind } from '../plan.ts';
 import { CommandError } from '../../protocol/reply.ts';
 import type { Session } from '../../server/session.ts';
-import { requestKinds } from './order-rules.ts';
-import type { MergeCandidate, MergePolicy } from './scheduler.ts';
+import { classifyBlindWrite } from './classify-call.ts';
+import { isKeyRead, requestKinds } from './order-rules.ts';
+import type { SchedulingPolicy } from './scheduler.ts';
+import type { MergeCandidate } from './select-merge.ts';
 
-export class SessionMergePolicy implements MergePolicy<PendingRequest> {
+const { plainWrite, blindUpdate } = requestKinds;
+/** A larger `SET` gets a message of its own, which a later small one can overtake. */
+const smallWriteBytesMax = replicaLimits.batchedCallBytesMax;
+
+export class SessionMergePolicy implements SchedulingPolicy<PendingRequest> {
   readonly bytesMax = clientLimits.mergeBytesMax;
   readonly recordsMax = clientLimits.mergeRecordsMax;
   readonly #session: Session;
@@ -45,22 +49,37 @@ export class SessionMergePolicy implements MergePolicy<PendingRequest> {
   isContended(record: string): boolean {
     return this.#session.node.isContended(Buffer.from(record, 'latin1'));
   }
+
+  takesRound({ args: [, key] }: PendingRequest): boolean {
+    const session = this.#session;
+    return key !== undefined && classifyBlindWrite(session.node, session.toStoredKey(key)) !== plainWrite;
+  }
+
+  /** Decides whether the connection's next request keeps the full order. Its kind may be out of date if it has had to wait. */
+  classify(request: PendingRequest): void {
+    const session = this.#session;
+    const key = request.args[1];
+    request.allowsMerges = allowsMerges(session) && !(key !== undefined && session.keepsSiblings(key));
+    if (request.kind !== plainWrite || !request.allowsMerges || request.isUnordered === true) return;
+    if (request.requestBytes > smallWriteBytesMax || (request.queuedAtMs !== 0 && this.takesRound(request)))
+      request.kind = blindUpdate;
+  }
 }
 
-/** A merge competes in the place of a first member that would compete for several records on its own. */
-export function chooseMergeKind(session: Session, [first]: readonly PendingRequest[]): MergeKind {
+export function chooseMergeKind(session: Session, members: readonly PendingRequest[]): MergeKind {
   const policy = new SessionMergePolicy(session);
-  const records = [...new Set(first && policy.describe(first)?.records)];
-  return records.length > 1 && records.some((record) => policy.isContended(record))
-    ? 'competing'
-    : 'yielding';
+  const records = new Set(members.flatMap((member) => policy.describe(member)?.records ?? []));
+  const mustCompete =
+    members.some(({ mergeCount }) => mergeCount > 0) ||
+    records.values().some((record) => policy.isContended(record));
+  return records.size > 1 && mustCompete ? 'competing' : 'yielding';
 }
 
 export function isMergeable(session: Session, request: PendingRequest): boolean {
   const { kind, transaction } = request;
-  if (!kind.isWrite || !allowsMerges(session)) return false;
-  if (kind === requestKinds.plainWrite || kind === requestKinds.blindUpdate)
-    return request.isUnordered !== true;
+  if (!allowsMerges(session)) return false;
+  if (!kind.isWrite) return isKeyRead(request);
+  if (kind === plainWrite || kind === blindUpdate) return request.isUnordered !== true;
   const calls = listCalls(request);
   if (transaction !== undefined) {
     if (transaction.isAborted || calls.some((call) => authorizeCall(session, call) !== undefined))

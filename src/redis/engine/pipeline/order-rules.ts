@@ -1,21 +1,22 @@
 /**
- * The order of the requests of one connection: what a request waits for, given one earlier request that has not finished. The manual has
- * the same rules as a table (docs/reference/redis-pipelines.md, "Order of commands").
+ * The order of the requests of one connection: what a request waits for, given one earlier request that has not finished
+ * (docs/reference/redis-pipelines.md, "Order of commands").
  *
- * Reads of different keys are independent. Writes keep their order, which keeps locks and queues safe. After `HSET job …; RPUSH queue job`,
- * the worker that pops the job must find its hash. After `HSET account …; EVAL unlock`, so must the next holder of the lock.
- * Rate limiters and caches need no such order, so the setting `redisUnordered` lifts it for their key prefixes.
+ * A request waits for the earlier writes of its connection. After `HSET job …; SADD jobs job`, whoever sees the member must find the hash.
+ * After `SET lock … NX; GET balance`, the balance must be read under the lock. That is affordable because waiting writes merge.
  *
- * Scripts, transactions and waking writes always wait. *Simple writes*, such as `SET`, `INCR` and `DEL`, wait too, but the scheduler limits
- * how often (`findWriteOrder`).
+ * Where nothing can merge, a weaker order applies. Reads of one key then wait only for writes of that key. Scripts, transactions and waking
+ * writes still wait for all writes. *Simple writes*, such as `SET`, `INCR` and `DEL`, wait too, but the scheduler limits how often.
  *
- * Some requests keep their order without waiting for a reply: most atomic updates of one key, `SET`s of one key without options, scripts on
- * one key group, and commands that are forwarded to another region.
+ * Rate limiters and caches need no order across keys, so the setting `redisUnordered` lifts it for their key prefixes.
+ *
+ * Some requests keep their order without waiting for a reply: small plain `SET`s, most atomic updates of one key, scripts on one key group,
+ * and commands that are forwarded to another region.
  */
 
 import type { Token } from '../../../core/ring/token.ts';
 
-/** How a class of requests is ordered against requests on other keys. Kinds are compared by identity. */
+/** How a class of requests is always ordered against requests on other keys. Kinds are compared by identity. */
 export interface RequestKind {
   readonly isWrite: boolean;
   /** The earlier requests that must finish first. */
@@ -29,14 +30,16 @@ export const requestKinds = {
   read: { isWrite: false, follows: 'none', holds: 'none' },
   /** Writes one key without consensus, like `SET`. */
   plainWrite: { isWrite: true, follows: 'none', holds: 'none' },
-  /** A `SET` that takes a Paxos round, because its key is under consensus or in a key group. */
+  /** A `SET` that a plain one could overtake: it may take a Paxos round, or is too large to share a message. */
   blindUpdate: { isWrite: true, follows: 'none', holds: 'none' },
   /** An atomic update of one key, like `INCR`. */
   update: { isWrite: true, follows: 'none', holds: 'none' },
   /** `DEL` or `UNLINK` of one key, which may release a lock. */
   deletion: { isWrite: true, follows: 'none', holds: 'none' },
-  /** A script that declares one key, or a *waking write*: one that can wake a blocked client, like `RPUSH`. */
-  orderedWrite: { isWrite: true, follows: 'writes', holds: 'none' },
+  /** A write that can wake a blocked client, like `RPUSH`. */
+  wakingWrite: { isWrite: true, follows: 'writes', holds: 'none' },
+  /** A script that declares one key. It may write any other. */
+  script: { isWrite: true, follows: 'writes', holds: 'none' },
   /** A script, a transaction or a waking write on one key under a prefix in `redisUnordered`. It is ordered like an `update`. */
   unorderedWrite: { isWrite: true, follows: 'none', holds: 'none' },
   /** A read-only script that declares one key. */
@@ -66,8 +69,12 @@ export interface OrderedRequest {
   /** For an `MGET` of unordered keys, which counts as a `read`: the hashes of all its keys. */
   readonly tokens?: readonly Token[] | undefined;
   readonly lane: Lane | undefined;
-  /** Whether a setting exempts this write from `findWriteOrder`, in both directions. */
+  /** Whether a setting exempts this request from waiting for writes to other keys, and from holding up reads and simple writes. */
   readonly isUnordered?: boolean | undefined;
+  /** Whether the settings and the request's key allow merges. Only two such requests keep the full order. */
+  readonly allowsMerges: boolean;
+  /** How many more waves (scheduler.ts) this request may wait for. If negative, it is released. */
+  readonly wavesLeft: number;
   /** Whether the request is forwarded to another region, which keeps the order of the requests that it receives. */
   readonly needsForwarding: boolean;
 }
@@ -81,18 +88,38 @@ const {
   blindUpdate,
   update,
   deletion,
-  orderedWrite,
+  wakingWrite,
+  script,
   unorderedWrite,
+  orderedRead,
   multiKeyRead,
   publish,
 } = requestKinds;
 
+/** What `later` waits for. */
+export function findWait(earlier: OrderedRequest, later: OrderedRequest): Dependency {
+  const dependency = findDependency(earlier, later);
+  if (dependency === 'finish' || earlier.isUnordered === true || later.isUnordered === true)
+    return dependency;
+  const order = keepFullOrder(earlier, later) ? findFullOrder(earlier, later) : findWaveOrder(earlier, later);
+  return order === 'none' ? dependency : order;
+}
+
+/** Whether `later` would not have waited for `earlier` if it were released. */
+export function isWaveWait(earlier: OrderedRequest, later: OrderedRequest): boolean {
+  return !keepFullOrder(earlier, later) && findWait(earlier, later) !== findDependency(earlier, later);
+}
+
+function keepFullOrder(earlier: OrderedRequest, later: OrderedRequest): boolean {
+  return earlier.allowsMerges && later.allowsMerges;
+}
+
 /** The order that always holds. */
-export function findDependency(earlier: OrderedRequest, later: OrderedRequest): Dependency {
+function findDependency(earlier: OrderedRequest, later: OrderedRequest): Dependency {
   // In `HSET doc …; PUBLISH …; DEL lock`, only the message keeps the lock until the document is written.
   if (earlier.kind === publish) return later.kind === read ? 'none' : 'start';
   const isSameToken =
-    (earlier.token.low === later.token.low && earlier.token.high === later.token.high) ||
+    hasSameToken(earlier, later) ||
     (earlier.tokens !== undefined && includesToken(earlier.tokens, later.token)) ||
     (later.tokens !== undefined && includesToken(later.tokens, earlier.token));
   const hasKeyConflict = isSameToken && (earlier.kind.isWrite || later.kind.isWrite);
@@ -105,27 +132,47 @@ export function findDependency(earlier: OrderedRequest, later: OrderedRequest): 
     return sharesLane || (earlier.needsForwarding && later.needsForwarding) ? 'start' : 'finish';
   }
   // An update stays behind a waiting script or waking write, with which it may merge. Consecutive reads start together.
-  if (earlier.kind === orderedWrite)
+  if (isScriptOrWakingWrite(earlier))
     return later.kind === update || later.kind === deletion || later.kind === unorderedWrite
       ? 'start'
       : 'none';
   return earlier.kind === multiKeyRead && later.kind === read ? 'start' : 'none';
 }
 
+function findFullOrder(earlier: OrderedRequest, later: OrderedRequest): Dependency {
+  if (!earlier.kind.isWrite) return later.kind === script && isKeyRead(earlier) ? 'finish' : 'none';
+  const travelTogether = earlier.kind === plainWrite && later.kind === plainWrite;
+  return travelTogether || sharesQueue(earlier, later) ? 'start' : 'finish';
+}
+
 /**
- * The order of a simple write behind an earlier write to another key. Writes of different kinds take different numbers of round trips, so in
- * `HSET report …; SET ready 1` either could become visible first. Writes of one kind take the same path, and only start in order.
+ * The order of a simple write behind an earlier write to another key, where nothing can merge. Writes of different kinds take different numbers
+ * of round trips, so in `HSET report …; SET ready 1` either could become visible first. Writes of one kind only start in order.
  */
-export function findWriteOrder(earlier: OrderedRequest, later: OrderedRequest): Dependency {
-  if (!isSimpleWrite(later) || !(isSimpleWrite(earlier) || earlier.kind === orderedWrite)) return 'none';
-  if (earlier.isUnordered === true || later.isUnordered === true) return 'none';
-  // Nothing merges across regions, and each wait would cost a round trip to the other region.
+function findWaveOrder(earlier: OrderedRequest, later: OrderedRequest): Dependency {
+  if (later.wavesLeft < 0 || !isSimpleWrite(later)) return 'none';
+  if (!isSimpleWrite(earlier) && !isScriptOrWakingWrite(earlier)) return 'none';
+  // Each wait would cost a round trip to the other region.
   if (earlier.needsForwarding !== later.needsForwarding) return 'none';
   const sharesPath = earlier.kind === later.kind && later.kind !== deletion;
-  if (sharesPath || later.needsForwarding) return 'start';
-  const sharesQueue =
-    later.lane !== undefined && earlier.lane === later.lane && includesToken([earlier.token], later.token);
-  return sharesQueue ? 'start' : 'finish';
+  return sharesPath || later.needsForwarding || sharesQueue(earlier, later) ? 'start' : 'finish';
+}
+
+function sharesQueue(earlier: OrderedRequest, later: OrderedRequest): boolean {
+  return later.lane !== undefined && earlier.lane === later.lane && hasSameToken(earlier, later);
+}
+
+export function hasSameToken({ token }: OrderedRequest, other: OrderedRequest): boolean {
+  return token.low === other.token.low && token.high === other.token.high;
+}
+
+/** Whether a request is a read that holds up no write of a key that it does not declare, except a script. */
+export function isKeyRead({ kind }: Pick<OrderedRequest, 'kind'>): boolean {
+  return kind === read || kind === orderedRead;
+}
+
+export function isScriptOrWakingWrite({ kind }: Pick<OrderedRequest, 'kind'>): boolean {
+  return kind === script || kind === wakingWrite;
 }
 
 export function isSimpleWrite({ kind }: Pick<OrderedRequest, 'kind'>): boolean {

@@ -1,20 +1,31 @@
 /** Runs the members of a merge (scheduler.ts) as one atomic update, and gives each member its own reply. */
 
+import { mapSliced } from '../../../core/async/time-slicing.ts';
+import type { OperationBody } from '../../command/key-handle.ts';
+import { toTrackedCall } from '../../server/tracking/tracking-commands.ts';
 import { extractKeys } from '../../command/command.ts';
 import type { Call } from '../call.ts';
 import { recordChange } from '../../server/connection/call-diagnostics.ts';
-import { listCalls, type PendingRequest } from '../../server/connection/pending-request.ts';
+import { listCalls, toCall, type PendingRequest } from '../../server/connection/pending-request.ts';
 import { distinct } from '../key-batches.ts';
 import type { MergeKind } from '../plan.ts';
 import { runPlanned } from '../run-call.ts';
 import { errorToReply, isRefusal, toRefusalReply } from '../store-replies.ts';
 import { OperationMeter, type MeteredRequest } from '../../memory/operation-meter.ts';
-import { arrayReply, errorReply, nullReply, type Reply } from '../../protocol/reply.ts';
+import {
+  arrayReply,
+  CommandError,
+  errorReply,
+  nullReply,
+  OperationAbortedError,
+  type Reply,
+} from '../../protocol/reply.ts';
 import { deservesTrialRead } from '../../lua/scripts/trial-reads.ts';
 import type { Session } from '../../server/session.ts';
 import { createOperationBody } from '../transactions/transaction.ts';
 import { routeUpdate } from '../workers/update-router.ts';
 import { chooseMergeKind, isMergeable } from './merge-policy.ts';
+import type { Merge } from './select-merge.ts';
 
 /**
  * Resolves to one reply per member, or to `refused` if the merge has changed nothing and never will. After any other failure, the merge may
@@ -22,13 +33,16 @@ import { chooseMergeKind, isMergeable } from './merge-policy.ts';
  */
 export async function runMerge(
   session: Session,
-  members: readonly PendingRequest[],
+  { members, guardedReads }: Merge<PendingRequest>,
 ): Promise<readonly Reply[] | 'refused'> {
   const calls = members.flatMap(listCalls);
   if (!(await tryPrepare(session, calls))) return 'refused';
   // A fetched script may turn out to be read-only, and a region may have been added since the merge was planned.
   if (!members.every((member) => isMergeable(session, member))) return 'refused';
-  const reply = await runMergedCalls(session, calls, members[0], chooseMergeKind(session, members));
+  const reply = await runMergedCalls(session, calls, members[0], {
+    mergeKind: chooseMergeKind(session, members),
+    guardedReads,
+  });
   if (isRefusal(reply)) return 'refused';
   if (reply.kind !== 'array') return members.map(() => toUnknownReply(reply));
   let end = 0;
@@ -47,7 +61,7 @@ export async function runForwardedMerge(
   request: MeteredRequest,
 ): Promise<Reply | 'declined'> {
   if (!(await tryPrepare(session, calls))) return 'declined';
-  const reply = await runMergedCalls(session, calls, request, 'yielding');
+  const reply = await runMergedCalls(session, calls, request, { mergeKind: 'yielding', guardedReads: [] });
   return isRefusal(reply) ? 'declined' : reply;
 }
 
@@ -64,7 +78,10 @@ async function runMergedCalls(
   session: Session,
   calls: readonly Call[],
   request: MeteredRequest | undefined,
-  mergeKind: MergeKind,
+  {
+    mergeKind,
+    guardedReads,
+  }: { readonly mergeKind: MergeKind; readonly guardedReads: readonly PendingRequest[] },
 ): Promise<Reply> {
   const keys = distinct(calls.flatMap(({ command, args }) => extractKeys(command, args)));
   const plan = {
@@ -77,12 +94,13 @@ async function runMergedCalls(
     runPlanned(
       session,
       plan,
-      createOperationBody(session, calls),
+      guardReads(createOperationBody(session, calls), guardedReads),
       new OperationMeter(session, request),
     ).catch((error: unknown) => toRefusalReply(errorToReply(error)));
-  const runHere = (): Promise<Reply> => session.server.tracking.runMerge(session, keys, run);
+  const runHere = (): Promise<Reply> =>
+    session.server.tracking.runMerge(session, () => calls.map(toTrackedCall), run);
   const { workers } = session.node;
-  if (workers === undefined) return await runHere();
+  if (workers === undefined || guardedReads.length > 0) return await runHere();
   return await routeUpdate(session, workers, {
     keys,
     calls,
@@ -91,6 +109,20 @@ async function runMergedCalls(
     timeline: request?.timeline,
     runHere,
   });
+}
+
+/** Aborts the merge if a script has used the key of a read that runs afterwards. That read would see the write of a later command. */
+function guardReads(work: OperationBody, reads: readonly PendingRequest[]): OperationBody {
+  if (reads.length === 0) return work;
+  return (handle) =>
+    mapSliced(work(handle), (reply) => {
+      const isUsed = ({ command, args }: Call): boolean =>
+        extractKeys(command, args).some((key) => handle.operation.hasOpened?.(key) === true);
+      const usedReads = reads.filter((read) => isUsed(toCall(read)));
+      if (usedReads.length === 0) return reply;
+      for (const read of usedReads) read.isUsedByScript = true;
+      throw new OperationAbortedError(new CommandError('ERR a script uses the key of an earlier read'));
+    });
 }
 
 function toUnknownReply(reply: Reply): Reply {

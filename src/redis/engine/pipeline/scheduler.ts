@@ -4,63 +4,46 @@
  * A request that waits holds up only the requests that must follow it. Writes that would wait for each other, at a round trip each, run as
  * one transaction instead: a *merge*. None of its *members* becomes visible before another, so a merge keeps every order among them.
  *
- * - A merge is planned when its first member is the oldest unfinished write, and could start. Requests that arrive later do not join it.
- * - It ends at the first non-member that must follow a member. In `LPUSH a; LLEN a; LPUSH b`, a merge of both pushes would wait for the read,
- *   and the read for the merge.
- * - It starts once all non-members before its last member have finished.
+ * A merge is planned when its first member is the oldest unfinished write, and could start. Requests that arrive later do not join it
+ * (select-merge.ts). It starts once all earlier non-members have finished, except the reads that it overtakes.
  *
- * Simple writes that cannot merge run in *waves*, each of which waits for the one before it. A write that has waited for too many waves
+ * Where nothing can merge, simple writes run in *waves*, each of which waits for the one before it. A write that has waited for too many waves
  * is *released*: it starts with the next wave, and may overtake writes to other keys. So a pipeline of any shape takes few round trips.
  */
 
-import {
-  findDependency,
-  findWriteOrder,
-  requestKinds,
-  type Dependency,
-  type OrderedRequest,
-} from './order-rules.ts';
+import { findWait, hasSameToken, isWaveWait, requestKinds } from './order-rules.ts';
+import { selectMerge, type Merge, type MergeableRequest, type MergePolicy } from './select-merge.ts';
 
 /** A request, with the fields that the scheduler writes. They are part of the request so that scheduling allocates nothing. */
-export interface ScheduledRequest extends OrderedRequest {
-  /** `unscheduled` before `add` and after `finish`. A member of a planned or running merge is `merged`. */
-  stage: 'unscheduled' | 'waiting' | 'merged' | 'running';
+export interface ScheduledRequest extends MergeableRequest {
+  kind: MergeableRequest['kind'];
+  stage: MergeableRequest['stage'];
   /** The earlier request that this one was last found waiting for. */
   blocker: ScheduledRequest | undefined;
-  /** Whether no merge may include this request, or reach past it. */
-  endsMerges: boolean;
-  /** How many more waves this request may wait for. If negative, it is released. */
+  mergeLengthMax: number;
   wavesLeft: number;
 }
 
-/** What a request adds to a merge. */
-export interface MergeCandidate {
-  /** The names of the records that hold its declared keys. */
-  readonly records: readonly string[];
-  readonly bytes: number;
+export interface SchedulingPolicy<Request> extends MergePolicy<Request> {
+  /** Whether a `SET` would now take a Paxos round. */
+  takesRound(request: Request): boolean;
 }
 
-export interface MergePolicy<Request> {
-  readonly bytesMax: number;
-  readonly recordsMax: number;
-  /** Returns undefined for a request that cannot be a member. */
-  describe(request: Request): MergeCandidate | undefined;
-  /** Whether other clients are updating a record. A merge across records would hold it for too long. */
-  isContended(record: string): boolean;
-}
+/** A request or a merge that may start now. */
+export type Start<Request> = Request | Merge<Request>;
 
-/** A request that may start now, or the members of a merge. */
-export type Start<Request> = Request | Request[];
+/** A refused merge is split into this many, so that one member that cannot merge does not cost every other member a round trip. */
+const refusedMergeParts = 8;
 
-const { read, plainWrite, barrier, publish, queuing } = requestKinds;
+const { read, plainWrite, blindUpdate, barrier, publish, queuing } = requestKinds;
 const none: readonly never[] = [];
 
 export class Scheduler<Request extends ScheduledRequest> {
-  readonly #policy: MergePolicy<Request> | undefined;
+  readonly #policy: SchedulingPolicy<Request> | undefined;
   /** The unfinished requests that later ones may have to wait for, oldest first. */
   readonly #requests: Request[] = [];
-  /** The members of the merge that is waiting for non-members. */
-  #plannedMerge: Request[] | undefined;
+  /** The merge that is waiting for non-members. */
+  #plannedMerge: Merge<Request> | undefined;
   #unstartedCount = 0;
   #barrierCount = 0;
   /** The number of requests other than reads of one key. While it is 0, such a read starts without a search. */
@@ -69,9 +52,11 @@ export class Scheduler<Request extends ScheduledRequest> {
   #smallWriteCount = 0;
   /** Whether a waiting request may have become ready since the last `takeReady`. */
   #hasChanged = false;
+  /** Whether a write has finished since then that may have put keys under consensus. */
+  #hasUpdated = false;
 
   /** Without a `policy`, nothing is merged. */
-  constructor(policy?: MergePolicy<Request>) {
+  constructor(policy?: SchedulingPolicy<Request>) {
     this.#policy = policy;
   }
 
@@ -101,6 +86,7 @@ export class Scheduler<Request extends ScheduledRequest> {
   /** Adds a request that `canAdd` allows. Returns true if the caller must start it now. Otherwise `takeReady` returns it later. */
   add(request: Request): boolean {
     if (request.kind === queuing) return true;
+    if (isOrderedPlainWrite(request) && this.#followsUpdateOfKey(request)) request.kind = blindUpdate;
     request.blocker = this.#findNextBlocker(request);
     const canStart = request.blocker === undefined;
     if (canStart && request.kind === publish) return true;
@@ -111,9 +97,17 @@ export class Scheduler<Request extends ScheduledRequest> {
     return canStart;
   }
 
+  #followsUpdateOfKey(next: Request): boolean {
+    return (
+      this.#nonReadCount > this.#smallWriteCount &&
+      this.#requests.some((earlier) => isUpdate(earlier) && hasSameToken(earlier, next))
+    );
+  }
+
   /** Called when a request has its reply. */
   finish(request: Request): void {
     if (request.stage === 'unscheduled') return;
+    this.#hasUpdated ||= isUpdate(request) || request.stage === 'merged';
     request.stage = 'unscheduled';
     if (this.#requests[0] === request) this.#requests.shift();
     else this.#requests.splice(this.#requests.indexOf(request), 1);
@@ -121,11 +115,11 @@ export class Scheduler<Request extends ScheduledRequest> {
     this.#hasChanged = true;
   }
 
-  /** Called when a merge is known to have changed nothing. Its members wait again, and start singly. */
+  /** Called when a merge is known to have changed nothing. Its members wait again, and start singly or in shorter merges. */
   onMergeRefused(members: readonly Request[]): void {
     for (const member of members) {
       member.stage = 'waiting';
-      member.endsMerges = true;
+      member.mergeLengthMax = Math.floor(members.length / refusedMergeParts);
     }
     this.#unstartedCount += members.length;
     this.#hasChanged = true;
@@ -136,8 +130,8 @@ export class Scheduler<Request extends ScheduledRequest> {
    * requests on both sides of it would wait for it in turn.
    */
   onWaitForEarlier(request: Request): void {
-    request.endsMerges = true;
-    for (const member of this.#plannedMerge ?? none) member.stage = 'waiting';
+    request.mergeLengthMax = 0;
+    for (const member of this.#plannedMerge?.members ?? none) member.stage = 'waiting';
     this.#plannedMerge = undefined;
     this.#hasChanged = true;
   }
@@ -149,6 +143,7 @@ export class Scheduler<Request extends ScheduledRequest> {
   /** Returns what has become ready. The caller must start all of it, in order, before it adds another request. */
   takeReady(): readonly Start<Request>[] {
     this.#hasChanged = false;
+    if (this.#hasUpdated) this.#reclassifyWaitingWrites();
     const ready: Start<Request>[] = [];
     const oldestWrite = this.#requests.find(({ kind }) => kind.isWrite);
     let isWave = false;
@@ -157,21 +152,36 @@ export class Scheduler<Request extends ScheduledRequest> {
       if (isWave) request.wavesLeft--;
       const { blocker } = request;
       if (this.#isBlocked(request, index)) continue;
-      isWave ||= blocker !== undefined && isForWriteOrder(blocker, request);
-      if (request === oldestWrite && this.#tryPlanMerge(request, index)) continue;
+      isWave ||= blocker !== undefined && isWaveWait(blocker, request);
+      if (request === oldestWrite && this.#tryPlanMerge(index)) continue;
       request.stage = 'running';
       this.#unstartedCount--;
       ready.push(request);
     }
     // Nothing waits for the delivery of a message, not even a merge.
-    for (const start of ready) if (!Array.isArray(start) && start.kind === publish) this.finish(start);
+    for (const start of ready) if (!('members' in start) && start.kind === publish) this.finish(start);
     const merge = this.#plannedMerge;
-    if (merge !== undefined && this.#requests[merge.length - 1] === merge.at(-1)) {
+    if (
+      merge !== undefined &&
+      this.#requests[merge.members.length + merge.laterReadCount - 1] === merge.members.at(-1)
+    ) {
       this.#plannedMerge = undefined;
-      this.#unstartedCount -= merge.length;
+      this.#unstartedCount -= merge.members.length;
       ready.push(merge);
     }
     return ready;
+  }
+
+  /** A script or a transaction may have updated the key of a `SET` that was plain when it arrived. */
+  #reclassifyWaitingWrites(): void {
+    this.#hasUpdated = false;
+    for (const request of this.#requests) {
+      if (request.stage !== 'waiting' || !isOrderedPlainWrite(request)) continue;
+      if (this.#policy?.takesRound(request) !== true) continue;
+      this.#count(request, -1);
+      request.kind = blindUpdate;
+      this.#count(request, 1);
+    }
   }
 
   #count(request: Request, change: 1 | -1): void {
@@ -196,24 +206,28 @@ export class Scheduler<Request extends ScheduledRequest> {
     return undefined;
   }
 
-  #tryPlanMerge(first: Request, index: number): boolean {
-    if (this.#policy === undefined || first.kind === plainWrite) return false;
-    const requests = this.#requests.slice(index);
-    // Requests that can all start together, such as the scripts on one key group, gain nothing from a merge.
-    if (!waitForEachOther(requests)) return false;
-    const members = selectMembers(requests, this.#policy);
-    if (!waitForEachOther(members)) return false;
-    for (const member of members) {
+  #tryPlanMerge(firstIndex: number): boolean {
+    const merge = this.#policy && selectMerge(this.#requests.slice(firstIndex), this.#policy);
+    if (merge === undefined) return false;
+    for (const member of merge.members) {
       member.stage = 'merged';
       member.blocker = undefined;
     }
-    this.#plannedMerge = members;
+    this.#plannedMerge = merge;
     return true;
   }
 }
 
-function isSmallWrite({ kind, lane }: OrderedRequest): boolean {
+function isSmallWrite({ kind, lane }: ScheduledRequest): boolean {
   return kind === plainWrite && lane === 'timestamps';
+}
+
+function isOrderedPlainWrite({ kind, allowsMerges, isUnordered }: ScheduledRequest): boolean {
+  return kind === plainWrite && allowsMerges && isUnordered !== true;
+}
+
+function isUpdate({ kind }: ScheduledRequest): boolean {
+  return kind.isWrite && kind !== plainWrite;
 }
 
 /** A merge takes no lane, so a request that waits for the start of a member waits until the merge has finished. */
@@ -221,55 +235,4 @@ function blocks(earlier: ScheduledRequest, later: ScheduledRequest): boolean {
   const dependency = findWait(earlier, later);
   if (dependency === 'none' || earlier.stage === 'unscheduled') return false;
   return dependency === 'finish' || earlier.stage !== 'running';
-}
-
-function findWait(earlier: ScheduledRequest, later: ScheduledRequest): Dependency {
-  const dependency = findDependency(earlier, later);
-  if (dependency === 'finish' || later.wavesLeft < 0) return dependency;
-  const writeOrder = findWriteOrder(earlier, later);
-  return writeOrder === 'none' ? dependency : writeOrder;
-}
-
-/** Whether `later` would not have waited for `earlier` if it were released. */
-function isForWriteOrder(earlier: ScheduledRequest, later: ScheduledRequest): boolean {
-  return findWait(earlier, later) !== findDependency(earlier, later);
-}
-
-function waitForEachOther(requests: readonly ScheduledRequest[]): boolean {
-  return requests.some((later, end) =>
-    requests.some((earlier, index) => index < end && findWait(earlier, later) === 'finish'),
-  );
-}
-
-/** Returns the members of the longest merge that begins with the first of `requests`. */
-function selectMembers<Request extends ScheduledRequest>(
-  requests: readonly Request[],
-  policy: MergePolicy<Request>,
-): Request[] {
-  const members: Request[] = [];
-  const records = new Set<string>();
-  let bytes = 0;
-  let isContended = false;
-  for (const request of requests) {
-    if (request.endsMerges) break;
-    const candidate = request.stage === 'waiting' ? policy.describe(request) : undefined;
-    if (candidate === undefined) {
-      const followsMember = members.some((member) => findWait(member, request) !== 'none');
-      if (followsMember || members.length === 0) break;
-      continue;
-    }
-    bytes += candidate.bytes;
-    for (const record of candidate.records) {
-      isContended ||= !records.has(record) && policy.isContended(record);
-      records.add(record);
-    }
-    // A first member with several records is a transaction even on its own, so leaving it unmerged would protect no other client.
-    if (members.length === 0 && records.size > 1) isContended = false;
-    if (bytes > policy.bytesMax || records.size > policy.recordsMax) break;
-    if (isContended && records.size > 1) break;
-    members.push(request);
-  }
-  // Plain writes at the end can run together afterwards, which keeps their keys out of consensus.
-  while (members.at(-1)?.kind === plainWrite) members.pop();
-  return members;
 }

@@ -24,7 +24,7 @@ import type { MeteredRequest } from '../../memory/operation-meter.ts';
 import {
   classifyBlindWrite,
   classifyCall,
-  isUnorderedWrite,
+  isUnordered,
   noToken,
 } from '../../engine/pipeline/classify-call.ts';
 import { requestKinds, type Lane, type RequestKind } from '../../engine/pipeline/order-rules.ts';
@@ -63,7 +63,9 @@ export class PendingRequest
   needsForwarding = false;
   stage: ScheduledRequest['stage'] = 'unscheduled';
   blocker: ScheduledRequest | undefined = undefined;
-  endsMerges = false;
+  allowsMerges = false;
+  mergeLengthMax: number = clientLimits.clientPipelineMax;
+  isUsedByScript = false;
   wavesLeft: number = clientLimits.pipelineWavesMax;
   isUnordered: boolean | undefined = undefined;
   /** The size of the request. That of `EXEC` includes the commands of `transaction`. */
@@ -204,7 +206,7 @@ export class PendingRequest
     const { session } = this.#requester;
     const { node, server, transaction } = session;
     const { prefix } = server.database;
-    this.isUnordered = access === 'write' && isUnorderedWrite(session, this.source);
+    this.isUnordered = isUnordered(session, this.source);
     if (prefix.length > 0) {
       this.source = Buffer.concat([prefix, this.source]);
       this.keyLength = this.source.length;

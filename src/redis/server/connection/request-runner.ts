@@ -16,6 +16,7 @@ import { SessionMergePolicy } from '../../engine/pipeline/merge-policy.ts';
 import { requestKinds } from '../../engine/pipeline/order-rules.ts';
 import { runMerge } from '../../engine/pipeline/run-merge.ts';
 import { Scheduler } from '../../engine/pipeline/scheduler.ts';
+import type { Merge } from '../../engine/pipeline/select-merge.ts';
 import { SerialWaitMeter } from '../../engine/pipeline/wait-meters.ts';
 import { errorReply, measureReply, nullReply, type Reply } from '../../protocol/reply.ts';
 import type { RedisLimits } from '../../redis-limits.ts';
@@ -35,6 +36,7 @@ export class RequestRunner {
   readonly #session: Session;
   readonly #requester: Requester;
   readonly #context: RunnerContext;
+  readonly #policy: SessionMergePolicy;
   readonly #scheduler: Scheduler<PendingRequest>;
   /** The transaction of an `EXEC` that takes it from the session. Such an `EXEC` is a barrier, so only one runs at a time. */
   #barrierTransaction: ExecutedTransaction | undefined;
@@ -52,7 +54,8 @@ export class RequestRunner {
     this.#session = requester.session;
     this.#requester = requester;
     this.#context = context;
-    this.#scheduler = new Scheduler(new SessionMergePolicy(requester.session));
+    this.#policy = new SessionMergePolicy(requester.session);
+    this.#scheduler = new Scheduler(this.#policy);
   }
 
   /** Whether the connection's next request may be accepted now. */
@@ -61,6 +64,7 @@ export class RequestRunner {
     if (next.reply !== undefined) return true;
     next.needsForwarding =
       this.#session.node.members.regions.home.hasRemoteHomes && this.#needsForwarding(next);
+    this.#policy.classify(next);
     return this.#scheduler.canAdd(next);
   }
 
@@ -127,7 +131,7 @@ export class RequestRunner {
     this.#isStarting = true;
     while (this.#scheduler.mayHaveReady && !this.#isClosed) {
       for (const start of this.#scheduler.takeReady()) {
-        if (Array.isArray(start)) void this.#startMerge(start);
+        if ('members' in start) void this.#startMerge(start);
         else this.#start(start);
       }
     }
@@ -161,7 +165,8 @@ export class RequestRunner {
   }
 
   /** Never rejects. */
-  async #startMerge(members: readonly PendingRequest[]): Promise<void> {
+  async #startMerge(merge: Merge<PendingRequest>): Promise<void> {
+    const { members } = merge;
     if (this.#session.presence.hasDroppedWrite) {
       for (const member of members) this.#requester.settle(member, refuseAfterDrop(member));
       return;
@@ -169,7 +174,7 @@ export class RequestRunner {
     const { observer } = this.#session.server;
     for (const member of members) this.#recordStart(member);
     const timeline = members[0]?.timeline;
-    const run = (): ReturnType<typeof runMerge> => runMerge(this.#session, members);
+    const run = (): ReturnType<typeof runMerge> => runMerge(this.#session, merge);
     const replies = await (
       this.#context.tracing === undefined ? run() : withinSpan(members[0]?.span, run)
     ).catch((error: unknown) => members.map(() => writeErrorToReply(error)));

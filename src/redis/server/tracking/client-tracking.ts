@@ -168,33 +168,27 @@ export class ClientTracking implements KeyChangeListener {
     if (state === undefined) return run();
     const { name } = call;
     const calls = name === 'exec' ? state.queuedCalls : [call];
-    const { mode, caching, isNoLoop } = state;
-    const shouldTrack =
-      mode === 'read' || (mode === 'optin' && caching === 'yes') || (mode === 'optout' && caching !== 'no');
+    const { readKeys, writeKeys } = selectKeys(state, calls);
     // `CLIENT CACHING` applies to a whole transaction.
     if (!/^(?:client|multi)$/.test(name)) state.caching = undefined;
     if (/^(?:multi|exec|discard)$/.test(name)) state.queuedCalls = [];
-    const keysByAccess = (access: TrackedCall['access']): readonly Buffer[] =>
-      calls.flatMap((queuedCall) => (queuedCall.access === access ? queuedCall.keys : []));
-    const readKeys = shouldTrack ? keysByAccess('read') : [];
-    const writeKeys = isNoLoop ? keysByAccess('write') : [];
     if (readKeys.length + writeKeys.length === 0) return run();
     return this.#runTracked(client, { readKeys, writeKeys }, run);
   }
 
-  /** Runs a merge of a client's writes (pipeline/scheduler.ts), which read no key for the client. */
+  /** Runs a merge of a client's requests (pipeline/scheduler.ts). None of them directly follows `CLIENT CACHING`. */
   runMerge<Result>(
     client: TrackedClient,
-    writeKeys: readonly Buffer[],
+    listCalls: () => readonly TrackedCall[],
     run: () => Promise<Result>,
   ): Promise<Result> {
-    if (this.#clients.get(client)?.isNoLoop !== true) return run();
-    return this.#runTracked(client, { readKeys: [], writeKeys }, run);
+    const state = this.#clients.get(client);
+    return state === undefined ? run() : this.#runTracked(client, selectKeys(state, listCalls()), run);
   }
 
   async #runTracked<Result>(
     client: TrackedClient,
-    { readKeys, writeKeys }: { readonly readKeys: readonly Buffer[]; readonly writeKeys: readonly Buffer[] },
+    { readKeys, writeKeys }: TrackedKeys,
     run: () => Result | Promise<Result>,
   ): Promise<Result> {
     const writesInFlight = this.#clients.get(client)?.writesInFlight ?? [];
@@ -343,4 +337,22 @@ function toMapKey(key: Uint8Array): string {
 
 function startsWith(bytes: Uint8Array | undefined, prefix: Uint8Array): boolean {
   return bytes !== undefined && Buffer.from(bytes.subarray(0, prefix.length)).equals(prefix);
+}
+
+interface TrackedKeys {
+  readonly readKeys: readonly Buffer[];
+  /** The keys whose invalidation `NOLOOP` suppresses. */
+  readonly writeKeys: readonly Buffer[];
+}
+
+/** A key that the calls both write and read stays tracked, since the read may come last. */
+function selectKeys({ mode, caching, isNoLoop }: TrackingState, calls: readonly TrackedCall[]): TrackedKeys {
+  const shouldTrack =
+    mode === 'read' || (mode === 'optin' && caching === 'yes') || (mode === 'optout' && caching !== 'no');
+  const keysByAccess = (access: TrackedCall['access']): readonly Buffer[] =>
+    calls.flatMap((call) => (call.access === access ? call.keys : []));
+  const readKeys = shouldTrack ? keysByAccess('read') : [];
+  if (!isNoLoop) return { readKeys, writeKeys: [] };
+  const readNames = new Set(readKeys.map(toMapKey));
+  return { readKeys, writeKeys: keysByAccess('write').filter((key) => !readNames.has(toMapKey(key))) };
 }
