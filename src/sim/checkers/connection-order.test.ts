@@ -25,26 +25,28 @@ const other = (startMicros: number, ...accesses: KeyAccess[]): Request => ({
 });
 const cycle = /no order explains/;
 
-function check(requests: readonly Request[], logs: Record<string, number[]> = {}): string {
+function check(
+  requests: readonly Request[],
+  logs: Record<string, number[]> = {},
+  maySwapSmallSets = false,
+): string {
   const writeOrders = new Map(Object.entries(logs).map(([key, ids]) => [key, { ids, isComplete: true }]));
-  return checkConnectionOrder({ requests: buildRequests(requests), writeOrders, unorderedPrefixes: ['rl:'] })
+  return checkConnectionOrder({
+    requests: buildRequests(requests),
+    writeOrders,
+    unorderedPrefixes: ['rl:'],
+    maySwapSmallSets,
+  })
     .map(({ message }) => message)
     .join('\n');
 }
 
 for (const [earlier, later, mayOvertake] of [
-  ['command', 'command', true],
-  ['one-key script', 'command', true],
-  ['waking write', 'command', true],
   ['publish', 'transaction', true],
-  ['set', 'set', true],
-  ['update', 'update', true],
-  ['update', 'set', false],
-  ['set', 'update', false],
-  ['update', 'delete', false],
-  ['delete', 'delete', false],
-  ['waking write', 'set', false],
-  ['one-key script', 'update', false],
+  ['command', 'command', false],
+  ['one-key script', 'command', false],
+  ['waking write', 'command', false],
+  ['small set', 'small set', false],
   ['command', 'one-key script', false],
   ['one-key script', 'one-key script', false],
   ['command', 'waking write', false],
@@ -64,21 +66,28 @@ for (const [earlier, later, mayOvertake] of [
   });
 }
 
-test('a simple write may overtake only from behind four unfinished writes', () => {
-  const overtakes = (count: number): string =>
-    check([
-      ...Array.from({ length: count }, (_, index) => send('update', write(`a${index}`))),
-      send('set', write('b')),
-      other(10, read('b', count + 1), read('a0', absent)),
-    ]);
-  assert.match(overtakes(3), cycle);
-  assert.equal(overtakes(4), '');
+test('no write may overtake from behind many unfinished writes', () => {
+  const writes = Array.from({ length: 20 }, (_, index) => command(write(`a${index}`)));
+  assert.match(check([...writes, other(10, read('a19', 20), read('a0', absent))]), cycle);
+});
+
+test('where small SETs may swap, only two of different keys may', () => {
+  const overtakes = (kind: RequestKind): string =>
+    check(
+      [send(kind, write('a')), send('small set', write('b')), other(10, read('b', 2), read('a', absent))],
+      {},
+      true,
+    );
+  assert.equal(overtakes('small set'), '');
+  assert.match(overtakes('command'), cycle);
+  const set = send('small set', write('a'));
+  assert.match(check([set, set], { a: [2, 1] }, true), cycle);
 });
 
 test('only a request on one unordered key may overtake a write of another key, in any database', () => {
   const overtakes = (kind: RequestKind, key: string, ...more: KeyAccess[]): string =>
     check([command(write('a')), send(kind, write(key), ...more), other(10, read(key, 2), read('a', absent))]);
-  for (const kind of ['one-key script', 'waking write', 'transaction', 'delete'] as const)
+  for (const kind of ['one-key script', 'waking write', 'transaction', 'command'] as const)
     for (const key of ['rl:b', '@db1/rl:b']) assert.equal(overtakes(kind, key), '');
   for (const kind of ['function', 'multi-key script'] as const) assert.match(overtakes(kind, 'rl:b'), cycle);
   for (const kind of ['transaction', 'multi-key command'] as const)
@@ -147,11 +156,13 @@ test('a missing value may come from any delete that was in flight', () => {
   assert.match(check([...pipeline, other(200, read('a', 3))]), /was not current/);
 });
 
-test('writes to one key keep their order, unless a script has not declared the key', () => {
-  const swapped = (first: KeyAccess): string =>
-    check([send('one-key script', first), command(write('a'))], { a: [2, 1] });
-  assert.match(swapped(write('a')), cycle);
-  assert.equal(swapped({ ...write('a'), isUndeclared: true }), '');
+test('writes to a key that a script has not declared keep their order, unless the script is unordered', () => {
+  const swapped = (key: string): string =>
+    check([send('one-key script', write(key), { ...write('a'), isUndeclared: true }), command(write('a'))], {
+      a: [2, 1],
+    });
+  assert.match(swapped('b'), cycle);
+  assert.equal(swapped('rl:b'), '');
 });
 
 test('a write takes effect once if it is acknowledged, never if it is refused, and where its reply says', () => {
@@ -169,7 +180,7 @@ test('a transaction is atomic, and so is MSET', () => {
   assert.match(check([send('multi-key command', write('a'), write('b')), half]), cycle);
 });
 
-test('MGET must not read before the lock is taken, but GET may', () => {
+test('no read runs before the lock is taken', () => {
   const early = (kind: RequestKind): string =>
     check(
       [
@@ -181,7 +192,7 @@ test('MGET must not read before the lock is taken, but GET may', () => {
       { lock: [4, 1] },
     );
   assert.match(early('multi-key command'), cycle);
-  assert.equal(early('command'), '');
+  assert.match(early('command'), cycle);
 });
 
 test('no write comes between a watched read and its transaction', () => {

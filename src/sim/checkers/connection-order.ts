@@ -14,7 +14,6 @@ import {
   type KeyAccess,
   type PipelinedRequest,
   type PipelineHistory,
-  type RequestKind,
   type WriteOrder,
 } from '../clients/pipelines/pipeline-history.ts';
 import { PrecedenceGraph } from './precedence-graph.ts';
@@ -34,16 +33,13 @@ interface EffectAccess extends KeyAccess {
 /** A number is an instant, in microseconds. */
 type Graph = PrecedenceGraph<Effect | number>;
 
-/** A simple write behind more unfinished writes than this may be released from its order. */
-const precedingWritesMax = 3;
-const simpleWriteKinds: ReadonlySet<RequestKind> = new Set(['set', 'update', 'delete']);
-
 const guarantee = 'connections-keep-their-order';
 
 export function checkConnectionOrder({
   requests,
   writeOrders,
   unorderedPrefixes,
+  maySwapSmallSets,
 }: PipelineHistory): Violation[] {
   const effects = requests
     .filter(({ outcome }) => outcome !== 'refused')
@@ -61,7 +57,7 @@ export function checkConnectionOrder({
   });
   if (violations.length > 0) return violations;
   addRealTime(graph, effects);
-  addPipelineRules(graph, effects, requests);
+  addPipelineRules(graph, effects, maySwapSmallSets);
   const lines = graph
     .findCycle()
     .flatMap(({ before, reason }) =>
@@ -79,22 +75,16 @@ export function checkConnectionOrder({
 
 /** The pipeline rules: whether `later` must not take effect before `earlier`, which its connection sent first. */
 function mustFollow(earlier: PipelinedRequest, later: PipelinedRequest): boolean {
-  if (earlier.accesses.some((first) => later.accesses.some((second) => isConflict(first, second))))
+  const isUnordered = earlier.kind === 'unordered' || later.kind === 'unordered';
+  const listKnown = ({ accesses }: PipelinedRequest): readonly KeyAccess[] =>
+    isUnordered ? accesses.filter(({ isUndeclared }) => isUndeclared !== true) : accesses;
+  if (listKnown(earlier).some((first) => listKnown(later).some((second) => isConflict(first, second))))
     return true;
   if (earlier.kind === 'publish') return false;
   if (earlier.kind === 'barrier' || later.kind === 'barrier' || later.kind === 'publish') return true;
   if (spansKeys(earlier) || spansKeys(later)) return isWrite(earlier) || isWrite(later);
-  return (
-    isWrite(earlier) &&
-    (later.kind === 'one-key script' || later.kind === 'function' || later.kind === 'waking write')
-  );
-}
-
-/** The rule for simple writes. Two `SET`s, or two updates, only start in order. */
-function mustFollowWrite(earlier: PipelinedRequest, later: PipelinedRequest): boolean {
-  if (!simpleWriteKinds.has(later.kind) || !isWrite(earlier)) return false;
-  if (earlier.kind === 'waking write' || earlier.kind === 'one-key script') return true;
-  return simpleWriteKinds.has(earlier.kind) && (earlier.kind !== later.kind || later.kind === 'delete');
+  const waitsForUnordered = ['one-key script', 'function', 'waking write'].includes(later.kind);
+  return isWrite(earlier) && (!isUnordered || waitsForUnordered);
 }
 
 /** The rules of `redisUnordered`: returns the single-key commands as which a request on unordered keys counts, or else the request. */
@@ -105,22 +95,22 @@ function relaxOrder(request: PipelinedRequest, prefixes: readonly string[]): Pip
   const [first, ...others] = accesses;
   if (first === undefined || !isUnordered(first)) return [request];
   if (kind === 'multi-key command' && !isWrite(request) && others.every(isUnordered))
-    return accesses.map((access) => ({ ...request, kind: 'command', accesses: [access] }));
+    return accesses.map((access) => ({ ...request, kind: 'unordered', accesses: [access] }));
   if (
     kind === 'waking write' ||
-    simpleWriteKinds.has(kind) ||
+    kind === 'command' ||
+    kind === 'small set' ||
     (kind === 'transaction' && others.every(({ key }) => key === first.key))
   )
-    return [{ ...request, kind: 'command' }];
+    return [{ ...request, kind: 'unordered' }];
   if (kind !== 'one-key script') return [request];
   // A script's first access is to its declared key. Its messages lose their order too.
   const undeclared = others.map((access) => ({ ...access, isUndeclared: true }));
-  return [{ ...request, kind: 'command', accesses: [first, ...undeclared] }];
+  return [{ ...request, kind: 'unordered', accesses: [first, ...undeclared] }];
 }
 
 function isConflict(first: KeyAccess, second: KeyAccess): boolean {
-  if (first.key !== second.key || first.isUndeclared === true || second.isUndeclared === true) return false;
-  return first.kind !== 'read' || second.kind !== 'read';
+  return first.key === second.key && (first.kind !== 'read' || second.kind !== 'read');
 }
 
 function spansKeys({ kind }: PipelinedRequest): boolean {
@@ -143,28 +133,16 @@ function splitIntoEffects(request: PipelinedRequest): Effect[] {
     : [{ request, accesses }];
 }
 
-function addPipelineRules(
-  graph: Graph,
-  effects: readonly Effect[],
-  requests: readonly PipelinedRequest[],
-): void {
-  const requestsByConnection = Map.groupBy(requests, ({ connection }) => connection);
-  const isNearFront = ({ id, connection, startMicros }: PipelinedRequest): boolean => {
-    const isAhead = (other: PipelinedRequest): boolean =>
-      other.id < id && other.endMicros > startMicros && (isWrite(other) || other.kind !== 'command');
-    return (requestsByConnection.get(connection)?.filter(isAhead).length ?? 0) <= precedingWritesMax;
-  };
+function addPipelineRules(graph: Graph, effects: readonly Effect[], maySwapSmallSets: boolean): void {
   for (const ofConnection of Map.groupBy(effects, ({ request }) => request.connection).values()) {
     for (const earlier of ofConnection.filter(isAcknowledged)) {
       const { id, endMicros } = earlier.request;
       for (const later of ofConnection) {
         const isPipelined = later.request.id > id && later.request.startMicros < endMicros;
         if (!isPipelined) continue;
-        if (
-          mustFollow(earlier.request, later.request) ||
-          (mustFollowWrite(earlier.request, later.request) && isNearFront(later.request))
-        )
-          graph.add(earlier, 'was pipelined before', later);
+        const areSmallSets = earlier.request.kind === 'small set' && later.request.kind === 'small set';
+        if (maySwapSmallSets && areSmallSets && earlier.accesses[0]?.key !== later.accesses[0]?.key) continue;
+        if (mustFollow(earlier.request, later.request)) graph.add(earlier, 'was pipelined before', later);
       }
     }
   }

@@ -126,13 +126,17 @@ class Pipeline {
     for (const request of this.requests) if (indexes.includes(request.index)) this.scheduler.finish(request);
   }
 
+  refuse(members: readonly Request[]): void {
+    this.scheduler.onMergeRefused({ members, laterReadCount: 0, guardedReads: [] });
+  }
+
   /** Runs the pipeline in rounds, which `|` separates. Everything that has started finishes at the end of its round. */
   run(merges?: 'refused'): string {
     const rounds: string[] = [];
     for (let started = this.advance(); started.length > 0; started = this.advance()) {
       rounds.push(format(started));
       for (const members of started) {
-        if (members.length > 1 && merges === 'refused') this.scheduler.onMergeRefused(members);
+        if (members.length > 1 && merges === 'refused') this.refuse(members);
         else this.finish(...members.map(({ index }) => index));
       }
     }
@@ -202,7 +206,7 @@ const fullOrder: Table = {
   'a merge ends at a write that cannot merge': 'SET x | PUSH a + PUSH b | MSET c d | PUSH e + PUSH f',
   'a merge ends before a contended record, and never skips it':
     'SET x | PUSH a + PUSH b | PUSH hot | EVAL lock + PUSH c',
-  'a few simple writes of contended records run singly, and none is released':
+  'a few writes of contended records run singly, and none is released':
     'SET x | INCR hot1 | DEL a | INCR hot2 | DEL b | INCR hot3 | DEL lock',
   'a merge of many such writes competes for their records': `SET x | INCR hot1${' + INCR hot2 + INCR hot1'.repeat(8)}`,
   'a merge within one contended record is allowed': 'EVAL hot | EVAL hot + EXEC hot | EVAL a',
@@ -251,7 +255,7 @@ test('a long merge that is refused runs in shorter merges', () => {
   const pipeline = new Pipeline(`SET x${', DEL a, DEL b'.repeat(8)}`);
   pipeline.advance();
   pipeline.finish(0);
-  pipeline.scheduler.onMergeRefused(pipeline.advance().flat());
+  pipeline.refuse(pipeline.advance().flat());
   assert.equal(pipeline.run(), Array.from({ length: 8 }, () => 'DEL a + DEL b').join(' | '));
 });
 
@@ -334,7 +338,7 @@ test('in any interleaving, every request finishes once, and none starts before w
           continue;
         }
         running.splice(running.indexOf(members), 1);
-        if (members.length > 1 && below(3) === 0) pipeline.scheduler.onMergeRefused(members);
+        if (members.length > 1 && below(3) === 0) pipeline.refuse(members);
         else for (const member of members) if (unfinished.delete(member)) pipeline.scheduler.finish(member);
       }
     },

@@ -115,11 +115,12 @@ export class Scheduler<Request extends ScheduledRequest> {
     this.#hasChanged = true;
   }
 
-  /** Called when a merge is known to have changed nothing. Its members wait again, and start singly or in shorter merges. */
-  onMergeRefused(members: readonly Request[]): void {
+  /** Called when a merge is known to have changed nothing. Its members wait again, and start singly or in other merges. */
+  onMergeRefused({ members, guardedReads }: Merge<Request>): void {
+    const lacksReads = guardedReads.some(({ isUsedByScript }) => isUsedByScript);
     for (const member of members) {
       member.stage = 'waiting';
-      member.mergeLengthMax = Math.floor(members.length / refusedMergeParts);
+      if (!lacksReads) member.mergeLengthMax = Math.floor(members.length / refusedMergeParts);
     }
     this.#unstartedCount += members.length;
     this.#hasChanged = true;

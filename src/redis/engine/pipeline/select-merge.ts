@@ -5,11 +5,11 @@
  *   since a member's key comes under consensus.
  * - It ends at any other non-member that must follow a member. In `LPUSH a; PUBLISH; LPUSH b`, a merge of both pushes would wait for the
  *   message, and the message for the merge.
- * - It ends before a record that other clients are updating, which it would hold for too long. If that would leave many simple writes to run
+ * - It ends before a record that other clients are updating, which it would hold for too long. If that would leave many writes to run
  *   one by one, it competes for such records instead.
  */
 
-import { findWait, isKeyRead, isSimpleWrite, requestKinds, type OrderedRequest } from './order-rules.ts';
+import { findWait, isKeyRead, requestKinds, type OrderedRequest } from './order-rules.ts';
 
 export interface MergeableRequest extends OrderedRequest {
   /** `unscheduled` outside the scheduler. A member of a planned or running merge is `merged`. */
@@ -46,7 +46,7 @@ export interface Merge<Request> {
 }
 
 /**
- * Up to this many simple writes of contended records run on their own, at about two round trips each. Competing merges take turns across the
+ * Up to this many writes of contended records run on their own, at about two round trips each. Competing merges take turns across the
  * whole cluster, so shorter ones are slower than that.
  */
 const yieldingWritesMax = 16;
@@ -158,7 +158,7 @@ class MergeDraft<Request extends MergeableRequest> {
     const policy = this.#policy;
     const isContended = (request: Request): boolean =>
       request.stage === 'waiting' &&
-      isSimpleWrite(request) &&
+      request.kind.isWrite &&
       policy.describe(request)?.records.some((record) => policy.isContended(record)) === true;
     return this.#requests.values().filter(isContended).drop(yieldingWritesMax).some(Boolean);
   }

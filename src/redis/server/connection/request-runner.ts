@@ -182,7 +182,7 @@ export class RequestRunner {
     if (replies === 'refused') {
       observer.count('redis.merges_refused');
       for (const member of members) requeue(member);
-      this.#scheduler.onMergeRefused(members);
+      this.#scheduler.onMergeRefused(merge);
       return this.startReady();
     }
     observer.count('redis.merges');

@@ -4,12 +4,12 @@ import type { MixedOperation } from '../mixed-history.ts';
 
 /** The classes of requests that the ordering rules distinguish. */
 export type RequestKind =
-  /** A read of one key, or a write that is ordered only on its own key. */
+  /** A read or a write of one key. */
   | 'command'
-  /** The simple writes: `SET`, an atomic update such as `APPEND`, and `DEL`, each of one key. */
-  | 'set'
-  | 'update'
-  | 'delete'
+  /** A `SET` of a small value, outside key groups. */
+  | 'small set'
+  /** What the checker makes of a request on keys that `redisUnordered` covers. */
+  | 'unordered'
   /** A write that can wake a blocked client, such as `RPUSH`. */
   | 'waking write'
   | 'one-key script'
@@ -70,6 +70,8 @@ export interface PipelineHistory {
   readonly writeOrders: ReadonlyMap<string, WriteOrder>;
   /** The nodes' setting `redisUnordered`. */
   readonly unorderedPrefixes: readonly string[];
+  /** Whether two small `SET`s of different keys may take effect in either order. */
+  readonly maySwapSmallSets: boolean;
 }
 
 export function describeRequest({

@@ -51,12 +51,14 @@ interface PipelineContext {
   readonly workload: Workload;
   /** The first prefix is given to some of each writer's own keys. The others may cover shared keys, but no lock. */
   readonly unorderedPrefixes: readonly string[];
+  readonly maySwapSmallSets: boolean;
 }
 
 export class PipelineWorkload implements PipelineHistory {
   readonly requests: PipelinedRequest[] = [];
   readonly writeOrders = new Map<string, { readonly ids: number[]; readonly isComplete: boolean }>();
   readonly unorderedPrefixes: readonly string[];
+  readonly maySwapSmallSets: boolean;
   readonly #context: PipelineContext;
   readonly #random: SimRandom;
   readonly #writers: (RandomPipelines | undefined)[] = [];
@@ -66,6 +68,7 @@ export class PipelineWorkload implements PipelineHistory {
 
   constructor(context: PipelineContext) {
     this.unorderedPrefixes = context.unorderedPrefixes;
+    this.maySwapSmallSets = context.maySwapSmallSets;
     this.#context = context;
     this.#random = context.world.random.fork('pipelines');
   }

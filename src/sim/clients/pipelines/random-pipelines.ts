@@ -118,7 +118,7 @@ export class RandomPipelines {
       this.connection.sendCommand(wrapInFunction(this.#drawCommand(key)));
   }
 
-  /** Only append-only keys are undeclared, because later commands may overtake the script on such a key. */
+  /** Only append-only keys are undeclared, because later commands may overtake an unordered script on such a key. */
   #sendUndeclaredScript(): void {
     const keys = this.#drawKeys(3).filter((key, index) => index === 0 || isAppendOnly(key));
     const parts = keys.map((key) => this.#drawCommand(key));

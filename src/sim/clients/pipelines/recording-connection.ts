@@ -16,12 +16,9 @@ while at <= #ARGV do
 end
 return replies`;
 
+const smallValueBytesMax = 48 * 1024;
+
 const kindsByCommand: Readonly<Record<string, RequestKind>> = {
-  SET: 'set',
-  APPEND: 'update',
-  SETRANGE: 'update',
-  HSET: 'update',
-  DEL: 'delete',
   RPUSH: 'waking write',
   PUBLISH: 'publish',
   FCALL: 'function',
@@ -69,8 +66,9 @@ export class RecordingConnection {
   }
 
   sendCommand(part: KeyCommand): PipelinedRequest {
-    const [name = ''] = part.command;
-    const kind = kindsByCommand[name] ?? 'command';
+    const [name = '', key = '', value = ''] = part.command;
+    const isSmallSet = name === 'SET' && value.length <= smallValueBytesMax && !key.includes('{');
+    const kind = isSmallSet ? 'small set' : (kindsByCommand[name] ?? 'command');
     return this.send({ kind, commands: [part.command], parts: [part] });
   }
 
