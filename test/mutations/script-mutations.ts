@@ -171,4 +171,20 @@ export const scriptMutations: readonly Mutation[] = [
     replace: 'true',
     tests: ['src/redis/memory/held-memory.test.ts'],
   },
+  {
+    name: 'script-creates-no-phantom',
+    guarantee: 'a script that lists keys outside its transaction creates none that matches',
+    file: 'src/redis/lua/scripts/script-runner.ts',
+    find: 'handle.operation.validateScript?.();',
+    replace: '',
+    tests: ['src/redis/engine/script-accesses.test.ts'],
+  },
+  {
+    name: 'script-lists-its-group-in-isolation',
+    guarantee: 'scripts that count the keys of their key group see the keys of each other',
+    file: 'src/redis/server/keyspace/scan-commands.ts',
+    find: 'group !== undefined && coversPattern(group, query.pattern)',
+    replace: 'false',
+    tests: ['src/redis/engine/script-accesses.test.ts'],
+  },
 ];

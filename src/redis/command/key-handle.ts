@@ -62,6 +62,8 @@ export interface OperationContext {
   readonly isMonitored?: boolean;
   /** Brackets a script, so that its keys can be told from those of the operation's other commands. `handle` is that of its first key. */
   beginScript?(handle: KeyHandle, declaredKeys: readonly Buffer[]): void;
+  /** Throws `CommandError` if the changes of the script that has just run must not be committed. */
+  validateScript?(): void;
   endScript?(): void;
   /** Reports each time slice of a script after its first, so that even an endless script is diagnosed. */
   recordLongScript?(

@@ -32,6 +32,7 @@ import type { ScriptProgress } from '../../serving/recent/traffic.ts';
 import type { Script } from '../lua/scripts/script-cache.ts';
 import { Outbox } from '../command/outbox.ts';
 import { CommandError, crossSlotError, OperationAbortedError } from '../protocol/reply.ts';
+import { ScriptAccesses } from './script-accesses.ts';
 import { createSeededRandom } from './seeded-random.ts';
 import type { DatabaseContext, Session } from '../server/session.ts';
 
@@ -111,13 +112,6 @@ interface HandleEntry {
   readonly handle: KeyHandle;
 }
 
-interface ScriptKeys {
-  readonly firstHandle: KeyHandle;
-  readonly declaredKeys: readonly Buffer[];
-  /** The other keys that the script has accessed; undefined if there are none. */
-  others: Set<KeyHandle> | undefined;
-}
-
 export const noMutations: readonly HandleMutation[] = [];
 
 const readOnlyModes: ReadonlySet<OperationMode> = new Set(['read', 'plain read', 'dry run', 'no key']);
@@ -152,8 +146,8 @@ export class OperationHandles implements OperationContext {
   /** The handles of the keys that a client watches as missing, including handles that the run does not keep. Undefined if no client does. */
   readonly #watchedEntries: HandleEntry[] | undefined;
   #random: (() => number) | undefined;
-  #runningScript: ScriptKeys | undefined;
-  #multiKeyScripts: ScriptKeys[] | undefined;
+  #runningScript: ScriptAccesses | undefined;
+  #multiKeyScripts: ScriptAccesses[] | undefined;
   #seedCount = 0;
   #timeCount = 0;
 
@@ -198,12 +192,16 @@ export class OperationHandles implements OperationContext {
 
   beginScript(firstHandle: KeyHandle, declaredKeys: readonly Buffer[]): void {
     if (this.#operation.runMode === 'update')
-      this.#runningScript = { firstHandle, declaredKeys, others: undefined };
+      this.#runningScript = new ScriptAccesses(firstHandle, declaredKeys);
+  }
+
+  validateScript(): void {
+    this.#runningScript?.refusePhantoms();
   }
 
   endScript(): void {
     const script = this.#runningScript;
-    if (script?.others !== undefined) (this.#multiKeyScripts ??= []).push(script);
+    if (script?.hasOtherKeys === true) (this.#multiKeyScripts ??= []).push(script);
     this.#runningScript = undefined;
   }
 
@@ -213,12 +211,9 @@ export class OperationHandles implements OperationContext {
     const script = scripts?.[this.#operation.seed % scripts.length];
     if (scripts === undefined || script === undefined) return undefined;
     const { database } = this.#operation.server;
-    const { firstHandle, declaredKeys, others } = script;
-    const reads = this.#entries
-      .filter(({ handle }) => handle === firstHandle || others?.has(handle) === true)
-      .map(toRead);
+    const reads = this.#entries.filter(({ handle }) => script.has(handle)).map(toRead);
     const listKeys = (): readonly Uint8Array[] => [
-      ...declaredKeys.map((key) => toStoredKey(database, key)),
+      ...script.declaredKeys.map((key) => toStoredKey(database, key)),
       ...reads.map(({ key }) => key),
     ];
     return { reads, listKeys, count: scripts.length };
@@ -256,7 +251,7 @@ export class OperationHandles implements OperationContext {
   /** Returns the handle of the key `name` in `database`. Throws `CommandError` if the key can't be added to this operation. */
   forKey(name: Buffer, database: number, use?: 'once'): KeyHandle {
     const handle = this.#openHandle(name, database, use);
-    if (this.#runningScript !== undefined) (this.#runningScript.others ??= new Set()).add(handle);
+    this.#runningScript?.addKey(handle);
     return handle;
   }
 
@@ -303,6 +298,7 @@ export class OperationHandles implements OperationContext {
     const listing = listings?.get(toQueryKey(query));
     if (listing === undefined) throw new MissingListingError(query);
     const { cursor, pattern } = query;
+    this.#runningScript?.addListing(pattern);
     // The first page includes the keys that the operation itself has created.
     const createdEntries = (cursor === '0' && runMode !== 'no key' ? this.#entries : []).filter(
       ({ storedKey, handle: { name, database } }) =>

@@ -83,6 +83,7 @@ export class ScriptRunner {
         runMs += addedMs;
         handle.operation.recordLongScript?.(call.script, { addedMs, runMs }, call.keys[0]);
       }
+      handle.operation.validateScript?.();
       return step.value;
     } catch (error) {
       // A compile error does not abort the enclosing transaction, since the script has not changed anything.

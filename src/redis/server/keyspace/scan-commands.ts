@@ -72,7 +72,7 @@ const scriptKeysCommand = defineCommand(
   {
     keys: keylessSpec,
     onKey: (handle, [, pattern]) =>
-      keysReply(listOperationKeys(handle, { cursor: '0', pattern, count: Infinity }).keys),
+      keysReply(listInScript(handle, { cursor: '0', pattern, count: Infinity }).keys),
   },
 );
 
@@ -140,16 +140,11 @@ async function scan(session: Session, args: Args, request?: MeteredRequest): Pro
 }
 
 function scanInScript(handle: KeyHandle, args: Args): Reply {
-  const { group } = handle.operation;
   const cursor = args[1]?.toString('latin1') ?? '';
   // Validate the cursor now, so that the script can catch the error.
   decodeCursor(cursor);
   const { pattern, count, type } = parseScanOptions(args);
-  // The group's listing is complete only if every key that could match is in the group.
-  const page =
-    group === undefined || !coversPattern(group, pattern)
-      ? listOperationKeys(handle, { cursor, pattern, count: Math.max(count, scriptCountMin) })
-      : listGroupKeys(group, { cursor, pattern, count });
+  const page = listInScript(handle, { cursor, pattern, count });
   const isOfType = (key: Uint8Array): boolean => handle.forKey(Buffer.from(key)).value?.kind === type;
   return arrayReply([
     textReply(page.cursor),
@@ -166,9 +161,12 @@ function coversPattern({ server: { node, database }, name }: OperationKeyGroup, 
   });
 }
 
-function listOperationKeys({ operation }: KeyHandle, query: KeyQuery): KeyListing {
+/** Lists the operation's key group, which is isolated, if every key that could match is in it. Otherwise lists the database. */
+function listInScript({ operation }: KeyHandle, query: KeyQuery): KeyListing {
+  const { group } = operation;
+  if (group !== undefined && coversPattern(group, query.pattern)) return listGroupKeys(group, query);
   if (operation.listKeys === undefined) throw new CommandError('ERR keys cannot be listed in this context');
-  return operation.listKeys(query);
+  return operation.listKeys({ ...query, count: Math.max(query.count, scriptCountMin) });
 }
 
 function listGroupKeys(
