@@ -24,6 +24,8 @@ export interface TakeOutput {
 export interface TakeRequest {
   /** The keys to try, in order. Only the first key with data is used, unless `merge` is set. */
   readonly keys: readonly Buffer[];
+  /** The type of the keys of a pop. Every key of this type has data for it, since an empty collection does not exist. */
+  readonly poppedKind?: 'list' | 'zset';
   /** The key to which a blocked client moves its element, as with `BLMOVE`. */
   readonly destination?: Buffer | undefined;
   /**
@@ -74,11 +76,15 @@ export function unblockOnError<Result>(check: () => Result): Result {
 }
 
 /** Pops or reads within an operation that covers all the keys. `handle` is the working copy of any one of these keys. */
-export function* takeInOperation(handle: KeyHandle, request: TakeRequest): Sliced<Reply> {
+export function* takeInOperation(
+  handle: KeyHandle,
+  request: TakeRequest,
+  output?: TakeOutput,
+): Sliced<Reply> {
   for (const [keyIndex, key] of request.keys.entries()) request.check?.(handle.forKey(key), keyIndex);
   const replies: Reply[] = [];
   for (const [keyIndex, key] of request.keys.entries()) {
-    const result = yield* toSliced(request.take(handle.forKey(key), keyIndex, 'first'));
+    const result = yield* toSliced(request.take(handle.forKey(key), keyIndex, 'first', output));
     if (result !== undefined && replies.push(result.reply) > 0 && request.merge === undefined) break;
   }
   return mergeTakeReplies(request, replies);

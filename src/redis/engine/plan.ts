@@ -99,8 +99,8 @@ export function planByKey(call: Call): Plan {
   return { kind: 'by key', mode: choosePlainMode(call) };
 }
 
-/** Whether `MSET`, `MGET`, `DEL` or `EXISTS` is atomic. `redisTransactions` can opt out of atomicity across key groups. */
-function mustBeAtomic(session: Session, keys: readonly Buffer[]): boolean {
+/** Whether `MSET`, `MGET`, `DEL`, `EXISTS` or `XREAD` is atomic. `redisTransactions` can opt out of atomicity across key groups. */
+export function mustBeAtomic(session: Session, keys: readonly Buffer[]): boolean {
   if (session.isSingleGroup(keys)) return true;
   if (session.server.transactions !== 'all') return false;
   return session.canRunAtomically(keys) && keys.every((key) => isAtHome(session, key));

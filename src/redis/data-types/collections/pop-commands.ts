@@ -101,10 +101,17 @@ function definePop(
   parsePop: (args: Args) => TakeRequest['take'],
 ): DataCommand {
   const timeoutIndex = syntax.endsWith(' timeout') ? -1 : syntax.includes(' timeout ') ? 1 : undefined;
+  const poppedKind = traits.startsWith('list ') ? 'list' : 'zset';
   return defineCommand(syntax, traits, summary, {
     blocking: (args, keys) => {
       const timeoutMs = timeoutIndex && parseTimeoutMs(args.at(timeoutIndex));
-      const request = { keys, take: parsePop(args), cacheKey: () => traits, timeoutMs };
+      const request: TakeRequest = {
+        keys,
+        poppedKind,
+        take: parsePop(args),
+        cacheKey: () => traits,
+        timeoutMs,
+      };
       // A move command pops only from its first key. The second key is the destination.
       return syntax.includes(' destination ')
         ? { ...request, keys: keys.slice(0, 1), emptyReply: nullReply }

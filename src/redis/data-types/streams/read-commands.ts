@@ -72,11 +72,13 @@ function createReadRequest(args: Args): TakeRequest {
     if (stream === undefined || first === undefined) return undefined;
     const { start, end } = stream.findRange(first);
     if (start === end) return undefined;
+    // A client that is blocked on several streams is only woken, and then reads them all.
+    if (keys.length > 1 && handle.operation.isDryRun === true) return { reply: okReply };
     const read = readEntries(stream, { start, end }, chooseReadLimits(options, output));
     return mapSliced(read, ({ reply }) => ({ reply: streamReply(handle, reply) }));
   };
   const cacheKey: TakeRequest['cacheKey'] = (keyIndex) =>
-    startIds[keyIndex] === undefined ? undefined : `xread ${startIds[keyIndex]} ${count}`;
+    startIds[keyIndex] === undefined ? undefined : `xread ${startIds[keyIndex]} ${count} ${keys.length}`;
   return { keys, take, merge, cacheKey, isReadOnly: true, timeoutMs };
 }
 

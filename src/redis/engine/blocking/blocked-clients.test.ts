@@ -223,3 +223,32 @@ test('a blocked move gets an error if its destination has the wrong type, and th
   assert.match(String(await next(clients[0])), /^-WRONGTYPE /);
   assert.deepEqual(await next(clients[1]), ['{q}in', '1']);
 });
+
+/** Runs one of `requests` after each of the next quorum reads of `key`, before the reader learns the result. */
+function runAfterReads(harness: RedisHarness, key: string, requests: string[]): void {
+  const { node } = harness;
+  const get = node.get.bind(node);
+  node.get = async (request) => {
+    const outcome = await get(request);
+    const write = Buffer.from(request.key).toString() === key ? requests.shift() : undefined;
+    if (write !== undefined) await call(await harness.connect(), write);
+    return outcome;
+  };
+}
+
+test('a client is served from its later key if the element of its earlier key is taken by another client', async (context) => {
+  const harness = await startRedisHarness(context);
+  const client = await harness.connect();
+  await call(client, 'RPUSH low job');
+  const requests = ['RPUSH high job', 'LPOP high'];
+  runAfterReads(harness, 'high', requests);
+  assert.deepEqual([await call(client, 'BLPOP high low 5'), requests], [['low', 'job'], []]);
+});
+
+test('a pop that does not block reads its earlier keys again once a later key has data', async (context) => {
+  const harness = await startRedisHarness(context);
+  const client = await harness.connect();
+  await call(client, 'RPUSH low job');
+  runAfterReads(harness, 'low', ['RPUSH high job']);
+  assert.deepEqual(await call(client, 'LMPOP 2 high low LEFT'), ['high', ['job']]);
+});

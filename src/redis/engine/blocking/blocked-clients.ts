@@ -7,6 +7,8 @@
  * decides which one gets it.
  *
  * A client's keys are read concurrently, but tried in order: a queue's result is postponed until the earlier keys have turned out empty.
+ * They may have been written since, so before each pop from a later key they are read again, once for all clients of the batch. A
+ * transaction over all the keys was rejected: the workers of all queues would compete for every one of them.
  *
  * If a client disconnects while an element is being popped for it, the element is put back. When a client's timeout expires, its keys are
  * read again to confirm that they are empty.
@@ -92,6 +94,13 @@ export class Waiter implements SessionWaiter {
     const isEarly = (this.queues.get(queue) ?? 0) > this.triedKeyIndex;
     if (isEarly) this.postponed.set(queue, action);
     return isEarly;
+  }
+
+  /** The queues of the keys that take priority over the key of `queue`. Only pops have priorities. */
+  listEarlierQueues(queue: WaiterQueue): readonly WaiterQueue[] {
+    if (this.request.poppedKind === undefined) return [];
+    const queues = [...this.queues.keys()];
+    return queues.slice(0, queues.indexOf(queue));
   }
 
   sendReply(reply: Reply): void {
@@ -252,7 +261,7 @@ class WaiterQueue {
       (waiter) =>
         this.#isAvailableOrDefer(waiter) && !waiter.postpone(this, () => this.#serveAvailable([waiter])),
     );
-    if (batch.length > 0) await this.#serve(batch);
+    if (batch.length > 0) await this.#serveAvailable(batch);
     // The key has data, which may be for the clients behind the batch.
     else if (result.batch.length > 0 && [...this.#waiters].some((waiter) => !result.batch.includes(waiter)))
       void this.recheckAll();
@@ -275,9 +284,47 @@ class WaiterQueue {
     return waiter.isWaiting && !isBusy;
   }
 
+  /** Serves the clients that are not busy, and whose earlier keys are still empty. Call it only after this key was seen to have data. */
   async #serveAvailable(waiters: readonly Waiter[]): Promise<void> {
-    const available = waiters.filter((waiter) => this.#isAvailableOrDefer(waiter));
+    const diverted = await this.#divertToEarlierKeys(waiters.filter(({ isWaiting }) => isWaiting));
+    const available = waiters.filter((waiter) => !diverted.has(waiter) && this.#isAvailableOrDefer(waiter));
     if (available.length > 0) await this.#serve(available);
+    // The key has data, which may be for other clients.
+    else if (diverted.size === 0) void this.recheckAll();
+  }
+
+  /** Returns the clients for which an earlier key has data, and leaves them to that key's queue. A key that cannot be read is skipped. */
+  async #divertToEarlierKeys(waiters: readonly Waiter[]): Promise<ReadonlySet<Waiter>> {
+    const earlier = Map.groupBy(
+      waiters.flatMap((waiter) => waiter.listEarlierQueues(this).map((queue) => ({ waiter, queue }))),
+      ({ queue }) => queue,
+    );
+    const diverted = new Set<Waiter>();
+    const readyQueues: WaiterQueue[] = [];
+    await mapInBatches([...earlier], async ([queue, entries]) => {
+      const ready = await queue.#findServable(entries.map(({ waiter }) => waiter));
+      for (const waiter of ready) diverted.add(waiter);
+      if (ready.length > 0) readyQueues.push(queue);
+    });
+    // Another client may get that data, so this key is checked again afterwards. To wait here could deadlock with a client that names the
+    // keys in the opposite order.
+    for (const queue of readyQueues) void queue.recheckAll().then(() => this.recheckAll());
+    return diverted;
+  }
+
+  /** Reads the key, and returns the clients that it could serve. */
+  async #findServable(waiters: readonly Waiter[]): Promise<readonly Waiter[]> {
+    if (this.failure !== undefined) return [];
+    const result = await runOperation(this.#server, [], {
+      mode: 'dry run',
+      keys: [this.key],
+      sharesValues: true,
+      options: { quorumMode: 'strict' },
+      work: (handle) => waiters.filter(({ request }) => request.poppedKind === handle.value?.kind),
+    }).catch(errorToReply);
+    if (!('kind' in result)) return result;
+    this.#retryOrFail(result, isTemporary(result));
+    return [];
   }
 
   /** Finds the clients that would get an element or an error. */

@@ -67,7 +67,7 @@ export class ReadinessWaits {
       take: (handle, keyIndex) => {
         const result = runUnsliced(take(handle, keyIndex, 'retry'));
         // The dry run of `XREADGROUP` consumes nothing. Wake one client of the group: its read changes the stream, which wakes the next.
-        if (result?.reply === okReply) {
+        if (isReadOnly !== true && result?.reply === okReply) {
           const groups = this.#wokenGroups.get(handle) ?? new Set();
           if (groups.has(cacheKey(keyIndex))) return undefined;
           this.#wokenGroups.set(handle, groups.add(cacheKey(keyIndex)));
