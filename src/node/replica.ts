@@ -29,7 +29,7 @@ import { isQuorumVote, RecordValidator, type Arrival } from './record-validator.
 import { replicaLimits } from './replica-limits.ts';
 import { ReplicaReads } from './replica-reads.ts';
 import type { ClosedTimestamp } from './floor/closed-timestamp.ts';
-import { LedgerFreeze } from './transactions/ledger-freeze.ts';
+import { WritePause } from './backup/write-pause.ts';
 
 type TreeAccess = Pick<
   TreeCompleteness,
@@ -41,7 +41,7 @@ export class Replica {
   readonly arrivals: ArrivalLog;
   readonly reads: ReplicaReads;
   readonly promises: LocalAcceptor;
-  readonly ledgerFreeze = new LedgerFreeze();
+  readonly writePause = new WritePause();
   readonly #config: NodeConfig;
   readonly #store: Store;
   readonly #placement: PlacementTable;
@@ -57,7 +57,7 @@ export class Replica {
   readonly #refusesHints: boolean;
   /** The runs that contain trees and are still being stored. */
   readonly #incomingTrees = new Map<EntryRun, Promise<unknown>>();
-  /** The number of merges that the store has not finished yet. */
+  /** The number of merges that the store has not finished yet, or that a backup has paused. */
   #inFlightCount = 0;
   /** The size of the read repairs and write-backs among them. */
   #readRepairBytes = 0;
@@ -114,12 +114,33 @@ export class Replica {
 
   /**
    * Validates each record separately, and merges the valid records into the store. Resolves to the refused records once the others are
-   * durable. If none is refused, the run is stored without re-encoding. Never throws.
+   * durable. If none is refused, the run is stored without re-encoding. Waits while a backup pauses writes. Never throws.
    */
   put(incomingRun: EntryRun, arrival: Arrival): Promise<RefusedRecord[]> {
-    if (incomingRun.records.some(isLedgerKey))
-      return this.ledgerFreeze.runWrite(() => this.#put(incomingRun, arrival));
-    return this.#put(incomingRun, arrival);
+    if (this.writePause.resumed !== undefined) return this.#putAfterPause(incomingRun, arrival);
+    const pendingPut = this.#put(incomingRun, arrival);
+    return incomingRun.records.some(isLedgerKey) ? this.writePause.track(pendingPut) : pendingPut;
+  }
+
+  /** The wait counts as transit time, so that it is not mistaken for a lagging clock on the sender. */
+  #putAfterPause(run: EntryRun, arrival: Arrival): Promise<RefusedRecord[]> {
+    const repairBytes = arrival.path === 'read' ? run.end - run.start : 0;
+    if (repairBytes > 0 && !this.#hasRoomForRepair(run)) return this.#refuseRepair(run);
+    const { ageMsMax, waitedMs = 0 } = arrival;
+    const pausedAtMs = this.#nodeClock.monotonicNow;
+    this.#readRepairBytes += repairBytes;
+    this.#inFlightCount++;
+    return this.writePause.run(() => {
+      const pausedMs = this.#nodeClock.monotonicNow - pausedAtMs;
+      this.#readRepairBytes -= repairBytes;
+      const pendingPut = this.put(run, {
+        ...arrival,
+        ageMsMax: ageMsMax === undefined ? undefined : ageMsMax + pausedMs,
+        waitedMs: waitedMs + pausedMs,
+      });
+      if (--this.#inFlightCount === 0) this.#onIdle();
+      return pendingPut;
+    });
   }
 
   #put(incomingRun: EntryRun, arrival: Arrival): Promise<RefusedRecord[]> {
@@ -181,10 +202,7 @@ export class Replica {
     const { hintFor } = arrival;
     // A hint holds only the root of a tree. The hint's target fetches the pages itself.
     if (hintFor !== undefined) return this.#storeHints(run.records, hintFor);
-    if (arrival.path === 'read' && !this.#hasRoomForRepair(run)) {
-      const error = new StoreError('OVERLOADED', 'too many read repairs are waiting for the disk');
-      return Promise.resolve(run.records.map((_, index) => this.#toRefusal(index, error)));
-    }
+    if (arrival.path === 'read' && !this.#hasRoomForRepair(run)) return this.#refuseRepair(run);
     const isInline = run.pages === undefined && !run.records.some(mayHavePages);
     return isInline ? this.#merge(run, arrival, false) : this.#storeWithPages(run, arrival);
   }
@@ -193,6 +211,11 @@ export class Replica {
   #hasRoomForRepair({ start, end }: EntryRun): boolean {
     const bytes = end - start;
     return this.#readRepairBytes + bytes <= Math.max(replicaLimits.pendingReadRepairBytesMax, 4 * bytes);
+  }
+
+  #refuseRepair({ records }: EntryRun): Promise<RefusedRecord[]> {
+    const error = new StoreError('OVERLOADED', 'too many read repairs are waiting for the disk');
+    return Promise.resolve(records.map((_, index) => this.#toRefusal(index, error)));
   }
 
   #storeWithPages(run: EntryRun, arrival: Arrival): Promise<RefusedRecord[]> {
@@ -506,7 +529,12 @@ export class Replica {
    * removal, so that neither copy has the write.
    */
   removeHint(replicaId: NodeId, record: StoredRecord): Promise<void> {
-    return this.ledgerFreeze.runWrite(() => this.#store.removeHint(replicaId, record));
+    return this.writePause.run(() => this.#store.removeHint(replicaId, record));
+  }
+
+  /** Removes a record that has been handed over to its replicas. Waits like `removeHint`. */
+  removeRecord(record: StoredRecord): Promise<void> {
+    return this.writePause.run(() => this.#store.removeRecord(record));
   }
 
   /**

@@ -8,10 +8,10 @@ const mebibyte = 1024 * kibibyte;
 export const clientLimits = {
   /** A node aborts its part of a backup if the backup command has been silent for this long. The command was probably killed. */
   backupIdleMsMax: 60_000,
-  /** Default limit on how long a backup pauses transaction commits while the nodes finish their copies. */
-  commitPauseMsDefault: 500,
-  /** The longest commit pause that a backup command may request, for example on a slow network. */
-  commitPauseMsMax: 10_000,
+  /** Default limit on how long a backup pauses writes while the nodes finish their copies. */
+  writePauseMsDefault: 500,
+  /** The longest write pause that a backup command may request, for example on a slow network. */
+  writePauseMsMax: 10_000,
   /**
    * At the connection limit, connections that have been idle for `idleMsMin` are closed to admit new ones, up to
    * `idleCloseBatchMax` at a time.

@@ -1,12 +1,37 @@
-/** Mutations of the rules by which a backup does without a node, and of what a restore keeps. */
+/** Mutations of a backup's cut, of the rules by which it does without a node, and of what a restore keeps. */
 
 import type { Mutation } from './mutation.ts';
 
 const tests = ['src/tools/backup/copy-failure.test.ts'];
 const restore = 'src/tools/backup/restore-folders.ts';
 const restoreTests = ['src/tools/backup/restore-folders.test.ts'];
+const pauseTests = ['src/node/backup/write-pause.test.ts'];
 
 export const backupMutations: readonly Mutation[] = [
+  {
+    name: 'backup-pauses-all-writes',
+    guarantee: "a backup holds no write without the client's earlier ones",
+    file: 'src/node/replica.ts',
+    find: 'if (this.writePause.resumed !== undefined)',
+    replace: 'if (this.writePause.resumed !== undefined && incomingRun.records.some(isLedgerKey))',
+    tests: pauseTests,
+  },
+  {
+    name: 'backup-pause-is-no-clock-lag',
+    guarantee: 'a paused write is not refused for its age',
+    file: 'src/node/replica.ts',
+    find: 'ageMsMax + pausedMs',
+    replace: 'ageMsMax',
+    tests: pauseTests,
+  },
+  {
+    name: 'backup-keeps-handed-over-records',
+    guarantee: 'a record that is handed over during the cut stays in the copy of its sender',
+    file: 'src/node/replica.ts',
+    find: 'this.writePause.run(() => this.#store.removeRecord(record))',
+    replace: 'this.#store.removeRecord(record)',
+    tests: ['src/node/repair/misplaced-data.test.ts'],
+  },
   {
     name: 'listed-key-needs-its-version',
     guarantee: 'a key that has changed since the export is not restored',

@@ -197,11 +197,11 @@ export const transactionMutations: readonly Mutation[] = [
   },
   {
     name: 'steps-wait-for-backups',
-    guarantee: 'no transaction commits while the backups of all nodes finish',
+    guarantee: 'no commit is in flight while the backups of all nodes finish',
     file: 'src/node/replica.ts',
-    find: 'if (incomingRun.records.some(isLedgerKey))',
-    replace: 'if (false as boolean)',
-    tests: ['src/node/transactions/ledger-freeze.test.ts'],
+    find: 'incomingRun.records.some(isLedgerKey)',
+    replace: 'false',
+    tests: ['src/node/backup/write-pause.test.ts'],
   },
   {
     name: 'wide-transactions-reserve-their-ledger',

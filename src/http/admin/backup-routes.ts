@@ -14,7 +14,7 @@
 import * as z from 'zod';
 import { toCliRecord } from '../../core/cluster/cluster-record-json.ts';
 import type { NodeApi } from '../../node/node-api.ts';
-import { supportsCoordinatedBackup } from '../../node/transactions/ledger-freeze.ts';
+import { supportsCoordinatedBackup } from '../../node/backup/write-pause.ts';
 import { validateInput, emptyBodySchema } from '../validate-input.ts';
 import { ConsistentCut, cutRequests } from './consistent-cut.ts';
 import { MaintenanceJob } from './maintenance-job.ts';

@@ -1,19 +1,19 @@
 /**
- * Coordinates a backup across nodes, so that their copies form a consistent cut. Multi-key transactions cannot commit while the cut is
- * taken, so a backup contains each transaction completely or not at all (node/transactions/ledger-freeze.ts).
+ * Coordinates a backup across nodes, so that their copies form a consistent cut. Writes pause while the cut is taken, so a backup
+ * contains no partial transaction, and no write without those that preceded it (node/backup/write-pause.ts).
  *
  *   POST /debug/backup/moment  {"to":"meet"}     reports whether this node has copied everything except the log's tail
- *                              {"to":"hold"}     pauses transaction commits
+ *                              {"to":"hold"}     pauses writes
  *                              {"to":"mark"}     marks the current log position as the end of the copy
- *                              {"to":"release"}  resumes commits; returns false if the pause had already ended
+ *                              {"to":"release"}  resumes writes; returns false if the pause had already ended
  *                              {"to":"finish"}   completes the copy, up to the position of the last "mark"
  *
- * The backup command sends each request to all nodes before it sends the next. The pause expires after `?hold_ms=` milliseconds, so commits
+ * The backup command sends each request to all nodes before it sends the next. The pause expires after `?hold_ms=` milliseconds, so writes
  * resume even if the command crashes.
  */
 
 import { StoreError } from '../../core/errors.ts';
-import type { CoordinatedBackup } from '../../node/transactions/ledger-freeze.ts';
+import type { CoordinatedBackup } from '../../node/backup/write-pause.ts';
 import { clientLimits } from '../../serving/client-limits.ts';
 
 export const cutRequests = ['meet', 'hold', 'mark', 'release', 'finish'] as const;
@@ -25,7 +25,7 @@ export class ConsistentCut {
   #resolveFinish: () => void = () => undefined;
   /** Whether the `finish` request has arrived. If it arrives before this node's copy is ready, the copy completes without waiting. */
   #isFinishRequested = false;
-  #resumeCommits: () => boolean = () => false;
+  #resumeWrites: () => boolean = () => false;
   /** A timer that aborts the copy if the backup command stops sending requests. */
   #idleTimer: NodeJS.Timeout | undefined;
 
@@ -61,22 +61,20 @@ export class ConsistentCut {
 
   async handleRequest(
     request: CutRequest,
-    holdMs: number = clientLimits.commitPauseMsDefault,
+    holdMs: number = clientLimits.writePauseMsDefault,
   ): Promise<boolean> {
     this.#idleTimer?.refresh();
     switch (request) {
       case 'meet':
         return this.#markLogEnd !== undefined;
       case 'hold':
-        this.#resumeCommits = await this.#operator.freezeLedgers(
-          Math.min(holdMs, clientLimits.commitPauseMsMax),
-        );
+        this.#resumeWrites = await this.#operator.pauseWrites(Math.min(holdMs, clientLimits.writePauseMsMax));
         return true;
       case 'mark':
         this.#markLogEnd?.();
         return this.#markLogEnd !== undefined;
       case 'release':
-        return this.#resumeCommits();
+        return this.#resumeWrites();
       case 'finish':
         this.#isFinishRequested = true;
         this.#resolveFinish();

@@ -8,7 +8,7 @@ import type { MasterApi } from '../master/master-tracker.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { KeyTrace, KeyTracer } from './key-trace.ts';
 import type { OperatorApi } from '../node-api.ts';
-import type { CoordinatedBackup } from '../transactions/ledger-freeze.ts';
+import type { CoordinatedBackup } from '../backup/write-pause.ts';
 import { SafeToStopCheck, type SafeToStopOptions, type SafeToStopStatus } from './safe-to-stop.ts';
 import { repair } from '../repair/manual-repair.ts';
 import { ScrubLoop, type ScrubStatus } from '../repair/scrub-loop.ts';
@@ -95,11 +95,10 @@ export class NodeOperator implements OperatorApi, CoordinatedBackup {
     return this.#options.store.backup(...args);
   }
 
-  async freezeLedgers(durationMsMax: number): Promise<() => boolean> {
+  async pauseWrites(durationMsMax: number): Promise<() => boolean> {
     const { replica, clock } = this.#options.epochState().nodeContext;
-    const release = await replica.ledgerFreeze.freeze(clock, durationMsMax);
-    // A placement change replaces the `Replica`, and transaction commits are not frozen on the new instance. So report failure in that
-    // case.
+    const release = await replica.writePause.begin(clock, durationMsMax);
+    // A placement change replaces the `Replica`, and writes are not paused on the new instance. So report failure in that case.
     return () => release() && this.#options.epochState().nodeContext.replica === replica;
   }
 }

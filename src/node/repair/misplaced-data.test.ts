@@ -11,6 +11,7 @@ import { createMember } from '../../sim/plans/planned-cluster.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 import type { World } from '../../sim/kernel/simulation.ts';
+import { supportsCoordinatedBackup } from '../backup/write-pause.ts';
 import { withSimCluster } from '../../../test/support/node/sim-harness.ts';
 
 const second = 1_000_000;
@@ -85,6 +86,20 @@ test('misplaced records go to all their replicas, and only then are deleted here
     await world.sleep(5 * second);
     assert.equal(await storedOn(stranger, records), 0);
     for (const owner of owners) assert.equal(await storedOn(owner, records), 10);
+  }));
+
+test('a record that was handed over stays until a backup resumes writes, since the copies of its replicas may lack it [slow]', () =>
+  withCluster(async ({ cluster, world, stranger, records, owners }) => {
+    const operator = stranger.api?.operator;
+    assert.ok(operator !== undefined && supportsCoordinatedBackup(operator));
+    const resume = await operator.pauseWrites(60_000);
+    const isHandedOver = (): boolean => owners.every(({ store }) => store?.status().keys === 10);
+    assert.ok(await cluster.waitUntil(isHandedOver, 30 * second));
+    await world.sleep(second);
+    assert.equal(await storedOn(stranger, records), 10);
+    assert.ok(resume());
+    await world.sleep(second);
+    assert.equal(await storedOn(stranger, records), 0);
   }));
 
 test('nothing is deleted while one replica is down, and the reason is shown [slow]', () =>

@@ -229,7 +229,7 @@ export class MisplacedDataMover {
    * check.
    */
   async #handOverPartition(partition: number, signal: AbortSignal): Promise<void> {
-    const { placement, clock, isUp } = this.#nodeContext;
+    const { placement, clock, isUp, replica } = this.#nodeContext;
     const replicaIds = placement.replicaIds(partition);
     if (!replicaIds.every((replicaId) => isUp(replicaId))) {
       this.#lastError = `can't hand over partition ${partition}: at least one of its replicas (${replicaIds.join(', ')}) is down`;
@@ -242,7 +242,7 @@ export class MisplacedDataMover {
       for (const batch of this.#splitIntoBatches(page.records)) {
         if (signal.aborted) return;
         const transferredRecords = await this.#handOverRecords(replicaIds, batch);
-        await Promise.all(transferredRecords.map((record) => this.#store.removeRecord(record)));
+        await Promise.all(transferredRecords.map((record) => replica.removeRecord(record)));
         this.#countHandedOver(transferredRecords.length);
       }
       range = page.next === undefined ? undefined : { first: page.next, last: range.last };

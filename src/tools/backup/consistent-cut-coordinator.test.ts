@@ -11,7 +11,7 @@ import {
   type StoredNode,
 } from '../../../test/support/frontends/stored-node.ts';
 import { SystemClock } from '../../platform/system-clock.ts';
-import { LedgerFreeze } from '../../node/transactions/ledger-freeze.ts';
+import { WritePause } from '../../node/backup/write-pause.ts';
 import { callRoute } from '../../program/api-client/typed-request.ts';
 import { takeBackup } from './take-backup.ts';
 
@@ -40,18 +40,18 @@ function backUp(folder: string, nodes: readonly StoredNode[]): ReturnType<typeof
   return takeBackup({ folder: join(folder, 'backup'), nodes, writeQuorum: 2, onNode: () => undefined });
 }
 
-test('a backup from 300 ms away marks all copies while all nodes hold their transactions [slow]', async (context) => {
+test('a backup from 300 ms away marks all copies while all nodes pause their writes [slow]', async (context) => {
   const folder = await temporaryFolder(context);
   const holding = new Set<string>();
   const holdingAtLastMark = new Map<string, number>();
   const start = async (id: string): Promise<StoredNode> => {
-    const hold = new LedgerFreeze();
+    const hold = new WritePause();
     const node: StoredNode = await startStoredNode(context, {
       id,
       folder,
       operator: {
-        freezeLedgers: async (msMax) => {
-          const release = await hold.freeze(new SystemClock(), msMax);
+        pauseWrites: async (msMax) => {
+          const release = await hold.begin(new SystemClock(), msMax);
           holding.add(id);
           return () => holding.delete(id) && release();
         },
@@ -75,12 +75,12 @@ test('a backup from 300 ms away marks all copies while all nodes hold their tran
 test('the hold time doubles when nodes miss the common moment [slow]', async (context) => {
   const folder = await temporaryFolder(context);
   const given: number[] = [];
-  const freezeLedgers = (msMax: number): Promise<() => boolean> => {
+  const pauseWrites = (msMax: number): Promise<() => boolean> => {
     given.push(msMax);
     return Promise.resolve(() => given.length > 1);
   };
   const nodes = [
-    await startStoredNode(context, { id: 'n1', folder, operator: { freezeLedgers } }),
+    await startStoredNode(context, { id: 'n1', folder, operator: { pauseWrites } }),
     await startStoredNode(context, { id: 'n2', folder }),
   ];
   await backUp(folder, nodes);

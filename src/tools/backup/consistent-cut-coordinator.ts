@@ -1,10 +1,10 @@
 /**
- * Coordinates a consistent cut across the backups of several nodes: all copies end at a moment when no multi-key transaction is committing.
+ * Coordinates a consistent cut across the backups of several nodes: all copies end while writes are paused on all nodes.
  * The server side is in http/admin/consistent-cut.ts.
  *
- * The steps are `meet` (wait until all nodes are ready), `hold` (pause commits), `markCut` (set the point at which each copy ends) and
- * `release` (resume commits). Transactions therefore wait for only two round trips, on connections that are already open. If no `release`
- * arrives, a node resumes commits after a timeout. The timeout is derived from the round-trip time, and doubles after each failed attempt.
+ * The steps are `meet` (wait until all nodes are ready), `hold` (pause writes), `markCut` (set the point at which each copy ends) and
+ * `release` (resume writes). Writes therefore wait for only two round trips, on connections that are already open. If no `release`
+ * arrives, a node resumes writes after a timeout. The timeout is derived from the round-trip time, and doubles after each failed attempt.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -53,16 +53,16 @@ export class ConsistentCutCoordinator implements Disposable {
     // Measure the round-trip time with a separate request, because the first requests may have included connection setup.
     const startMs = performance.now();
     await this.#runStep('meet');
-    let holdMs = clientLimits.commitPauseMsDefault + 3 * Math.ceil(performance.now() - startMs);
+    let holdMs = clientLimits.writePauseMsDefault + 3 * Math.ceil(performance.now() - startMs);
     for (let attempt = 0; attempt < attemptsMax; attempt++, holdMs *= 2) {
       const isCutMarked = (await this.#runStep('hold', holdMs)) && (await this.#runStep('mark'));
       if ((await this.#runStep('release')) && isCutMarked) return true;
       if (isAnyCopyFinished()) return false;
-      // Let the paused transactions commit before the next attempt.
-      await sleep(clientLimits.commitPauseMsDefault);
+      // Let the paused writes finish before the next attempt.
+      await sleep(clientLimits.writePauseMsDefault);
     }
     throw new CommandFailure(
-      'The nodes were too busy to finish their copies at the same moment, so the backup could contain a partial transaction.',
+      'The nodes were too busy to finish their copies at the same moment, so the backup could be inconsistent.',
     );
   }
 

@@ -3,7 +3,7 @@
  * the other nodes still hold every acknowledged write.
  *
  * The attempt starts again on all other nodes, since their copies must share one cut. The cut holds although a skipped node keeps running:
- * a commit needs at least W replicas of its transaction record, so it needs one on which commits are paused.
+ * a write enters the backup only through a node on which writes are paused, and an acknowledged write is on at least one such node.
  */
 
 import type { CopyFault } from './copy-failure.ts';

@@ -168,7 +168,7 @@ async function withCopies(
     throwIfAnyRejected([...startResults, ...copyResults, cutResult]);
     if (cutResult.status === 'fulfilled' && !cutResult.value) {
       throw new CommandFailure(
-        'A node finished its copy before the others, so the backup could contain a partial transaction.',
+        'A node finished its copy before the others, so the backup could be inconsistent.',
       );
     }
     return await use(copies);
