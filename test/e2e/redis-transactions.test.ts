@@ -21,7 +21,13 @@ import {
   RawRedisClient,
   startRedisHarness,
 } from '../support/redis/test-harness.ts';
-import { harmlessSteps, runWatchRace, seenSteps, unseenSteps } from '../support/redis/watch-races.ts';
+import {
+  harmlessSteps,
+  neighbourSteps,
+  runWatchRace,
+  seenSteps,
+  unseenSteps,
+} from '../support/redis/watch-races.ts';
 
 type Call = readonly string[];
 
@@ -355,8 +361,17 @@ test(
       other: { call: (request: string) => sendCall(other, request) },
     };
     try {
-      for (const [index, race] of [...seenSteps, ...unseenSteps, ...harmlessSteps].entries())
-        assert.equal(await runWatchRace(clients, `k${index}:`, race), harmlessSteps.includes(race), race);
+      for (const [index, race] of [
+        ...seenSteps,
+        ...unseenSteps,
+        ...harmlessSteps,
+        ...neighbourSteps,
+      ].entries())
+        assert.equal(
+          await runWatchRace(clients, `k${index}:`, race),
+          [...harmlessSteps, ...neighbourSteps].includes(race),
+          race,
+        );
     } finally {
       other.close();
     }

@@ -5,14 +5,26 @@ import { test } from 'node:test';
 
 import type { SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
 import { withWorkers, type Workers } from '../support/redis/simulated-workers.ts';
-import { harmlessSteps, runWatchRace, seenSteps, unseenSteps } from '../support/redis/watch-races.ts';
+import {
+  harmlessSteps,
+  neighbourSteps,
+  runWatchRace,
+  seenSteps,
+  unseenSteps,
+} from '../support/redis/watch-races.ts';
 import { bytes, kill, second } from '../support/node/sim-harness.ts';
 
 async function checkRaces(
-  { connect, machine, nodes }: Workers,
+  { cluster, connect, machine, nodes }: Workers,
   races: readonly string[],
   { prefixes, commits }: { readonly prefixes: readonly string[]; readonly commits: boolean },
 ): Promise<void> {
+  // During a migration, the delete of a missing key stores an entry in its group.
+  const isMigrated = (): boolean =>
+    nodes.every(
+      ({ api }) => api?.members.settings.wholeGroups.length === api?.members.settings.groups.length,
+    );
+  assert.ok(await cluster.waitUntil(isMigrated, 120 * second));
   const clients = { watcher: connect(machine(1)), other: connect(machine(nodes.length)) };
   const wrong: string[] = [];
   for (const [database, prefix] of prefixes.entries()) {
@@ -37,11 +49,28 @@ for (const workers of [1, 2]) {
   test(`with ${workers} workers, EXEC commits if the key has stayed missing [slow]`, () =>
     withWorkers(workers, {}, (harness) => checkRaces(harness, harmlessSteps, { prefixes, commits: true })));
 
-  test(`with ${workers} workers, EXEC fails without a read if the tombstone shows the change${workers > 1 ? ' [slow]' : ''}`, () =>
+  test(`with ${workers} workers, EXEC fails without a read if the key came and went [slow]`, () =>
     withWorkers(workers, {}, (harness) =>
-      checkRaces(harness, unseenSteps, { prefixes: ['a#', 'b#'], commits: false }),
+      checkRaces(harness, unseenSteps, { prefixes: ['a#', '{g#}k', 'b#'], commits: false }),
     ));
 }
+
+test('a write to another key aborts EXEC only within a hash tag, so that a queue in a group by prefix starves no watcher', () =>
+  withWorkers(1, { groups: ['{}', 'queue:'] }, async (harness) => {
+    await checkRaces(harness, neighbourSteps, { prefixes: ['k#', 'queue:#'], commits: true });
+    await checkRaces(harness, neighbourSteps, { prefixes: ['{g#}k'], commits: false });
+  }));
+
+test('EXEC fails for a key that plain writes have created and deleted', () =>
+  withWorkers(1, {}, async ({ connect, machine, node }) => {
+    const [watcher, key] = [connect(machine(1)), bytes('k')];
+    await watcher.call('WATCH k');
+    await node(2).put({ key, value: key });
+    await node(2).delete({ key });
+    assert.equal(await exec(watcher), null);
+    await watcher.call('WATCH k');
+    assert.deepEqual(await exec(watcher), ['OK']);
+  }));
 
 test('EXEC fails for a key that came and expired, but not for one that had expired before WATCH', () =>
   withWorkers(1, {}, async ({ connect, machine, world }) => {

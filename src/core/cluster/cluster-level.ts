@@ -25,4 +25,6 @@ export const featureLevels = {
   jointLeases: 8,
   /** A node asks other nodes how many keys their partitions hold. */
   keyCounts: 8,
+  /** A delete of a missing key stores the field `modified`, and `WATCH` of a missing key observes its hash tag. */
+  modifiedTimes: 8,
 } as const;

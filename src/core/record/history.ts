@@ -144,6 +144,7 @@ export function nextHistory(
     valueWritten: isRewrite ? history?.valueWritten : undefined,
     lastTransaction: history?.lastTransaction,
     takeover: isRewrite ? history?.takeover : undefined,
+    modified: isRewrite ? history?.modified : undefined,
   };
 }
 
@@ -207,26 +208,11 @@ export function valueTime(stored: VersionWithHistory): HlcTime {
 }
 
 /**
- * Marks the history of a tombstone of a key that has had no value, by stating the default of `valueWritten`. Rewrites preserve the mark, and only
- * `lastValueTime` notices it. An adopted delete stays unmarked, because the mere presence of the field matters beside `takeover`.
+ * The time of the last write that had an effect on the record, which `WATCH` compares. It differs from `lastWriteTime` after a delete of a
+ * missing key, since that must still supersede earlier writes. A plain delete does not read the key, so it always counts.
  */
-export function markRepeatedDelete(history: History, dot: Dot): History {
-  return history.takeover === undefined ? { ...history, valueWritten: history.written ?? dot } : history;
-}
-
-/**
- * The timestamp of the key's last value, even if that has expired or was deleted; undefined if the version shows none.
- *
- * For a tombstone, this is the version that the delete replaced. A plain delete has no history.
- * The result is an upper bound, since the replaced version may be a tombstone too.
- */
-export function lastValueTime(
-  stored: VersionWithHistory & { readonly tombstone: boolean },
-): HlcTime | undefined {
-  if (!stored.tombstone) return lastWriteTime(stored);
-  const { history } = stored;
-  if (history?.valueWritten !== undefined) return undefined;
-  return splitAncestors(history).chain[history?.isRewrite === true ? 1 : 0];
+export function lastModifiedTime(stored: VersionWithHistory): HlcTime {
+  return stored.history?.modified ?? lastWriteTime(stored);
 }
 
 /** Whether `dot` identifies `stored` itself, or an earlier version whose value `stored` has rewritten unchanged. */

@@ -182,6 +182,7 @@ test('a record with the largest fields fits into recordBytesMax', () => {
         valueWritten: some.dot,
         lastTransaction: some.dot,
         takeover: { ...some.dot, nodeSum: 1 },
+        modified: some.dot,
       },
       isTree: true,
     },

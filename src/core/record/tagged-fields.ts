@@ -10,6 +10,7 @@
  *   2    valueWritten     the same; from level 6, tags 1 and 2 also appear together in non-consensus versions (expiry-update.ts)
  *   3    lastTransaction  the same
  *   4    takeover         the same · u32 CRC-32 of a node id; from level 6
+ *   5    modified         like tag 1; from level 8
  *   128  stub             four bytes that preserve the version's checksum (expired-stub.ts); from level 6, also in non-consensus versions
  *
  * A reader skips tags that it doesn't know, so a later release can add a field that earlier releases may ignore. A field that is not safe
@@ -26,7 +27,7 @@ export interface TaggedFields {
    * round rewrites an unchanged value; see `lastWriteTime`.
    */
   readonly written?: HlcTime | undefined;
-  /** The time at which a client last wrote the value itself. Set if only the expiry has been updated since then, and by `markRepeatedDelete`. */
+  /** The time at which a client last wrote the value itself. Set if only the expiry has been updated since then. */
   readonly valueWritten?: HlcTime | undefined;
   /**
    * The ballot of the last multi-key transaction that the value depends on. After a forced failover, a region may have received only part
@@ -35,6 +36,8 @@ export interface TaggedFields {
   readonly lastTransaction?: HlcTime | undefined;
   /** Set if the value was adopted from the former home region after a forced failover. Rewrites and expiry updates preserve it. */
   readonly takeover?: Takeover | undefined;
+  /** The time of the last write that had an effect. Set if only missing keys have been deleted since then; see `lastModifiedTime`. */
+  readonly modified?: HlcTime | undefined;
 }
 
 /** The writes of the adopting region that are later than this time win over the adopted value (docs/internals/consensus.md). */
@@ -50,7 +53,7 @@ export interface PlainWriteTimes {
 }
 
 /** The field names in tag order, starting at tag 1. */
-const fieldNames = ['written', 'valueWritten', 'lastTransaction', 'takeover'] as const;
+const fieldNames = ['written', 'valueWritten', 'lastTransaction', 'takeover', 'modified'] as const;
 /** The size of a field's tag and length. */
 export const taggedHeaderBytes = 3;
 /** The tag that marks a stub. */
@@ -61,11 +64,18 @@ const nodeSumBytes = 4;
 /** The maximum size of the fields that this release writes. */
 export const taggedBytesMax = fieldNames.length * (taggedHeaderBytes + timeBytes) + nodeSumBytes;
 
-export function taggedBytes({ written, valueWritten, lastTransaction, takeover }: TaggedFields): number {
+export function taggedBytes({
+  written,
+  valueWritten,
+  lastTransaction,
+  takeover,
+  modified,
+}: TaggedFields): number {
   const count =
     Number(written !== undefined) +
     Number(valueWritten !== undefined) +
-    Number(lastTransaction !== undefined);
+    Number(lastTransaction !== undefined) +
+    Number(modified !== undefined);
   const takeoverBytes = takeover === undefined ? 0 : taggedHeaderBytes + contentBytes('takeover');
   return count * (taggedHeaderBytes + timeBytes) + takeoverBytes;
 }

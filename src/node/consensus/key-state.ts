@@ -8,6 +8,7 @@ import { NewPages, encodeVersionId, type NewPage } from '../../core/btree/page-i
 import type { BTree } from '../../core/btree/btree.ts';
 import { formatTreeName } from '../../core/btree/tree-name.ts';
 import { encodeTreeValue } from '../../core/btree/tree-value.ts';
+import { featureLevels } from '../../core/cluster/cluster-level.ts';
 import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { copyNextHistory } from '../../core/record/copied-history.ts';
 import type { Dot } from '../../core/record/dot.ts';
@@ -19,9 +20,8 @@ import {
   nextHistory,
   hasSameValueAs,
   extendedAncestorsMax,
-  lastValueTime,
+  lastModifiedTime,
   lastWriteTime,
-  markRepeatedDelete,
   type History,
   type Proposal,
 } from '../../core/record/history.ts';
@@ -49,9 +49,11 @@ type TreePage = NewPage & Pick<RunPage, 'tree'>;
 export interface RecordFormat {
   readonly checksum: Checksum;
   readonly partitioner: Partitioner;
+  readonly placement: { readonly level: number };
 }
 
 const noBytes = new Uint8Array(0);
+const neverModified: HlcTime = { wallMs: 0, counter: 0 };
 const noPages: readonly never[] = [];
 
 /** The part of a record that clients see; undefined for a deleted or expired value. */
@@ -124,8 +126,8 @@ export class KeyState {
   /** Whether the base expired so long ago that a rewrite stores a tombstone in its place. */
   readonly #isPastExpiryHorizon: boolean;
   #isChanged = false;
-  /** Whether the base or any update has given the key a value. */
-  #hasHadValue: boolean;
+  /** Whether any update has done more than delete missing keys. */
+  #isModified = false;
   /** The value's original write time, if the last update was an import. */
   #originalWriteTime: HlcTime | undefined;
   /** The time at which the value was written, if the last update changed only its expiry (W5). */
@@ -141,7 +143,6 @@ export class KeyState {
     this.#base = isUnreadable ? undefined : newest;
     this.#isUnreadable = isUnreadable;
     this.#current = isUnreadable ? new UnreadableValue() : toCurrentValue(newest, nowMs, pages);
-    this.#hasHadValue = this.#current !== undefined;
     this.#dot = this.#base?.version.dot;
     this.#isPastExpiryHorizon = newest !== undefined && (newest.isStub || isExpiredBy(newest, horizonMs));
   }
@@ -174,9 +175,14 @@ export class KeyState {
       : lastWriteTime(this.#base);
   }
 
+  get #lastModifiedTime(): HlcTime {
+    if (this.#isModified) return this.#lastWriteTime;
+    return this.#base === undefined ? neverModified : lastModifiedTime(this.#base);
+  }
+
   get writeTimes(): RecordTimes {
     const valueWritten = this.#isChanged ? this.#valueWriteTime : this.#base?.history?.valueWritten;
-    return { written: this.#lastWriteTime, valueWritten, lastValue: this.#base && lastValueTime(this.#base) };
+    return { written: this.#lastWriteTime, valueWritten, modified: this.#lastModifiedTime };
   }
 
   /** Whether `mutation` restores a version older than the last write of the key. Such a change must have no effect. */
@@ -194,6 +200,7 @@ export class KeyState {
     if (!isExpiryOnly) this.#takeover = mutation.takeover;
     else if (!this.#isChanged) this.#takeover = this.#base?.history?.takeover;
     this.#isChanged = true;
+    this.#isModified ||= this.#hasEffect(mutation);
     this.#isUnreadable = false;
     this.#dot = dot;
     const { written: writeTime } = mutation;
@@ -203,7 +210,6 @@ export class KeyState {
       this.#current = this.#lastPut = undefined;
       return;
     }
-    this.#hasHadValue = true;
     const { contentType = '', expiresAtMs = 0 } = mutation;
     const value = mutation.kind === 'put' ? mutation.value : noBytes;
     const trees = mutation.kind === 'put' ? undefined : mutation.trees;
@@ -226,25 +232,21 @@ export class KeyState {
     const ancestorCountMax = content.isTree === true ? extendedAncestorsMax : ancestorsMax;
     const allowsLongHistory = content.isTree !== true;
     const historyLimit = allowsLongHistory ? { dot, isContended: this.isContended } : ancestorCountMax;
-    let history: History;
-    if (this.#isRepeatedDelete)
-      history = markRepeatedDelete(this.#buildHistory(historyLimit, transaction), dot);
-    else
-      history = this.#copyHistory(historyLimit, transaction) ?? this.#buildHistory(historyLimit, transaction);
+    const keepsModifiedTime =
+      this.#isChanged && !this.#isModified && format.placement.level >= featureLevels.modifiedTimes;
+    const history = keepsModifiedTime
+      ? { ...this.#buildHistory(historyLimit, transaction), modified: this.#lastModifiedTime }
+      : (this.#copyHistory(historyLimit, transaction) ?? this.#buildHistory(historyLimit, transaction));
     const { value = noBytes, contentType = '', expiresAtMs = 0, tombstone = false, isTree = false } = content;
     const fields = { key: keyView(key), dot, history, value, contentType, expiresAtMs, tombstone, isTree };
     const record = encodeRecord(fields, format.checksum, key.token);
     return { record, pages: pages.length === 0 ? noPages : encodePages(pages, dot, format) };
   }
 
-  /** Whether the updates only delete a key that shows no earlier value. Marking any other delete would hide that value from `WATCH`. */
-  get #isRepeatedDelete(): boolean {
-    return (
-      this.#isChanged &&
-      !this.#hasHadValue &&
-      this.#base !== undefined &&
-      lastValueTime(this.#base) === undefined
-    );
+  /** False if `mutation` only deletes a missing key. */
+  #hasEffect(mutation: Exclude<Mutation, { readonly kind: 'keep' }>): boolean {
+    if (mutation.kind !== 'delete') return mutation.kind === 'put' || mutation.isNoOp !== true;
+    return mutation.hasExisted === true || (this.#lastPut ?? this.#current) !== undefined;
   }
 
   /** The shortcut for an update that sets no tagged field. */

@@ -265,16 +265,20 @@ export class GroupTree {
     // Remove expired entries only after the migration, because keys that are being migrated also look expired.
     const expired = isMigrated ? this.#tree.findExpired(nowMs, expiredMax) : [];
     let isChanged = false;
+    let hasExisted = false;
     for (const { key, mutation } of mutations) {
       if (mutation.kind === 'keep') continue;
       isChanged = true;
+      hasExisted ||= mutation.kind !== 'delete' || mutation.hasExisted === true;
       if (isMigrated && mutation.kind === 'delete' && absentKeys?.has(key) === true) continue;
       const flags = mayHaveUngroupedCopy?.(key) === true ? ungroupedCopyFlag : 0;
       edits.push({ key, entry: this.#buildEntry({ key, mutation }, dot, flags) });
     }
     if (!isChanged) return { kind: 'keep' };
     // A delete of a missing key also counts as a change: it must win over an earlier write that is still in flight.
-    return this.#toMutation(this.#tree.edit(addRemovals(edits, expired)));
+    const recordMutation = this.#toMutation(this.#tree.edit(addRemovals(edits, expired)));
+    if (recordMutation.kind === 'delete') return { kind: 'delete', hasExisted };
+    return hasExisted || edits.length > 0 ? recordMutation : { ...recordMutation, isNoOp: true };
   }
 
   /**
@@ -309,7 +313,7 @@ export class GroupTree {
     );
   }
 
-  #toMutation(tree: BTree): Mutation {
+  #toMutation(tree: BTree): Extract<Mutation, { readonly kind: 'delete' | 'put-trees' }> {
     if (tree.length === 0) return { kind: 'delete' };
     // The record must not expire while write times are kept, or while a key is being migrated.
     const expiresAtMs =

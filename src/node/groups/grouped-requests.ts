@@ -153,12 +153,13 @@ function hasCustomOptions({ r, timeoutMs }: RequestOptions = {}): boolean {
  * Looks up a key in a snapshot of its group. If a B+tree page is not loaded, the caller must load the page and call this function again.
  */
 function readKeyFromSnapshot(
-  { stored: getValue, pagesOf, answered, required }: KeySnapshot,
+  { stored: getValue, pagesOf, recordDot, answered, required }: KeySnapshot,
   key: Uint8Array,
 ): ReadOutcome {
   try {
     const current = getValue(key);
-    if (current === undefined) return { kind: 'missing', fingerprint: undefined, answered, required };
+    if (current === undefined)
+      return { kind: 'missing', fingerprint: undefined, groupDot: recordDot(), answered, required };
     return toFoundOutcome(current, pagesOf(current), { answered, required });
   } catch (error) {
     if (error instanceof MissingPagesError)

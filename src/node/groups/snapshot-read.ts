@@ -4,10 +4,12 @@
  */
 
 import { copyKey, keyBytes, keyToString } from '../../core/record/key-bytes.ts';
+import type { Dot } from '../../core/record/dot.ts';
 import { exactTime } from '../../core/clock/time-bounds.ts';
 import type { SnapshotOutcome } from '../node-api.ts';
 import { DelegatingPageLoader, TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../replica-limits.ts';
+import { newestVersionOf } from '../requests/api/request-outcomes.ts';
 import type { KeyValues, CurrentValue } from '../requests/api/update-request.ts';
 import {
   collectAtomically,
@@ -21,6 +23,8 @@ import { extractValue, type RecordRequests } from './key-migration.ts';
 export type KeySnapshot = Extract<SnapshotOutcome, { readonly kind: 'read' }> & {
   /** Returns the B+tree pages of a large collection. The collection must be stored in the first record that was read. */
   readonly pagesOf: (value: CurrentValue) => TreePages | undefined;
+  /** Returns the version of the first record that was read, even if that is a tombstone. */
+  readonly recordDot: () => Dot | undefined;
 };
 
 export interface SnapshotReadOptions extends CollectOptions {
@@ -66,7 +70,7 @@ export async function readSnapshot(
       return valuesByName.has(name) ? valuesByName.get(name) : addRecord(recordKey);
     };
     const { values } = new KeyView(request, getRecordValue, exactTime(nowMs));
-    return { values, trees, pages: DelegatingPageLoader.all(trees.flat()) };
+    return { values, trees, firstRead: reads[0], pages: DelegatingPageLoader.all(trees.flat()) };
   };
   let view = createView(firstReads);
   let hasRetried = false;
@@ -98,9 +102,14 @@ export async function readSnapshot(
       () => view.pages.bytes,
     ),
     pagesOf: ({ trees }) => trees && view.trees[0]?.[0]?.within(trees),
+    recordDot: () => view.firstRead && findRecordDot(view.firstRead),
     answered,
     required,
   };
+}
+
+function findRecordDot(collected: CollectedRecord): Dot | undefined {
+  return (collected.kind === 'chosen' ? collected.value : newestVersionOf(collected))?.dot;
 }
 
 /** Returns a record's value at `nowMs`, and the loaders of its B+tree pages. */

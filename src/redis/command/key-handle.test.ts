@@ -34,7 +34,7 @@ test('a key with an unreadable value can be deleted, and every other access fail
   assert.deepEqual(handle.mutation, { kind: 'keep' });
   handle.delete();
   assert.equal(handle.exists, false);
-  assert.deepEqual(handle.mutation, { kind: 'delete' });
+  assert.deepEqual(handle.mutation, { kind: 'delete', hasExisted: true });
 });
 
 test('the key of an empty handle does not exist until a value is put', () => {

@@ -89,10 +89,10 @@ export interface OperationContext {
   countRemoteReceivers?(query: ReceiverQuery): number;
   /** Returns the handle of another key. Absent in a single-key operation; `KeyHandle.forKey` then returns the same handle for every key. */
   forKey?(key: Buffer, database: number, use?: 'once'): KeyHandle;
-  /** The `lastValueTime` (core/record/history.ts) of a key of an atomic update; undefined for a key in a key group. */
-  findLastValueTime?(key: Buffer): HlcTime | undefined;
   /** Whether this run of an atomic update has accessed a key of its database. */
   hasOpened?(key: Buffer): boolean;
+  /** The `lastModifiedTime` (core/record/history.ts) of the record that `WATCH` observes for a missing key; undefined if there is none. */
+  findModifiedTime?(key: Buffer): HlcTime | undefined;
   /** The meter of the command, script or transaction that is running; absent if its memory is not limited. */
   meter?: OperationMeter | undefined;
   /** Is charged with what the run holds; absent if the size of the request bounds that. */
@@ -547,7 +547,7 @@ export class KeyHandle {
   /** The write that the store must apply so that the key matches this handle. */
   get mutation(): Mutation {
     if (this.#changeCount === 0) return { kind: 'keep' };
-    if (this.#value === undefined) return { kind: 'delete' };
+    if (this.#value === undefined) return { kind: 'delete', hasExisted: this.hasExisted };
     const value = this.#value;
     this.#ownedBuffer = undefined;
     if (value.kind === 'hash') value.purgeExpiredBatch();

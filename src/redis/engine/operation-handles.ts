@@ -35,6 +35,7 @@ import { CommandError, crossSlotError, OperationAbortedError } from '../protocol
 import { ScriptAccesses } from './script-accesses.ts';
 import { createSeededRandom } from './seeded-random.ts';
 import type { DatabaseContext, Session } from '../server/session.ts';
+import { findObservedRecord } from './transactions/missing-keys.ts';
 
 /**
  * How the operation accesses the store. A `dry run` uses a plain read: its changes are discarded, and all
@@ -364,12 +365,10 @@ export class OperationHandles implements OperationContext {
     }
   }
 
-  findLastValueTime(name: Buffer): HlcTime | undefined {
+  findModifiedTime(name: Buffer): HlcTime | undefined {
     const { database, node } = this.#operation.server;
-    const storedKey = replaceEmptyKey(toStoredKey(database, name));
-    return node.groupOf(storedKey) === undefined
-      ? this.#getStored.writeTimesOf?.(storedKey)?.lastValue
-      : undefined;
+    const recordKey = findObservedRecord(node, replaceEmptyKey(toStoredKey(database, name)));
+    return recordKey && this.#getStored.writeTimesOf?.(recordKey)?.modified;
   }
 
   get #entries(): readonly HandleEntry[] {

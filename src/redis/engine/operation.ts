@@ -406,6 +406,9 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
     history.traffic.prefixes.recordWrites(mutations);
     for (const session of this.sessions) {
       session.recordAckCount(acknowledged);
+      const { missingKeys } = session;
+      if (missingKeys !== undefined)
+        for (const { key } of mutations) missingKeys.markWritten(node.groupOf(key));
       if (session.writtenVersions === undefined) continue;
       for (const { key, mutation } of mutations) {
         // A key in a key group is stored inside the group's record. Deleting it leaves no tombstone, so there is no version to record.

@@ -130,7 +130,7 @@ export interface OpenTransaction {
 export interface WatchedKey {
   readonly key: Buffer;
   readonly dot: Dot | undefined;
-  /** For a missing key: a value with a later timestamp was written after `WATCH`. */
+  /** For a missing key: if its record was modified later than this, that was after `WATCH`. */
   readonly missingAt?: HlcTime | undefined;
 }
 

@@ -42,13 +42,17 @@ export const seenSteps: readonly string[] = [
   `>EVAL "redis.call('SET', KEYS[1], 1) redis.call('DEL', KEYS[1])" 1 @`,
 ];
 
-/** The watcher does not see the key, but outside a key group its tombstone shows the change. */
+/** The watcher does not see the key, but its tombstone or the record of its hash tag shows the change. */
 export const unseenSteps: readonly string[] = [
   'SET @ 1 | DEL @',
   'SET @ 1 | UNLINK @',
   'SET @ 1 | DEL @ | DEL @ | DEL @',
   'HSET @ f 1 | HDEL @ f',
   'INCR @ | UNLINK @',
+  'MULTI | SET @ 1 | DEL @ | EXEC',
+  'SET @2 1 | >WATCH @ | MULTI | SET @ 1 | DEL @ | EXEC',
+  'SET @2 1 | >WATCH @ | SET @ 1 | DEL @ | DEL @',
+  `EVAL "redis.call('SET', KEYS[1], 1) redis.call('DEL', KEYS[1])" 1 @`,
   'SET @ 1 | RENAME @ @2',
   'SET @ 1 | DEL @ | COPY @ @2',
   'DEL @ | DEL @ | SET @ 1 | DEL @',
@@ -58,7 +62,6 @@ export const unseenSteps: readonly string[] = [
 /** The key stays missing. */
 export const harmlessSteps: readonly string[] = [
   '>GET @ | >HGETALL @ | >LPOP @ | >KEYS @*',
-  'SET @2 1 | >MGET @ @2 | >KEYS @* | DEL @2',
   'DEL @',
   '>DEL @',
   'DEL @ | DEL @',
@@ -67,15 +70,24 @@ export const harmlessSteps: readonly string[] = [
   'SET @ 1 XX | DEL @',
   'DEL @ | DEL @ | COPY @ @2 | COPY @ @2',
   'SUNIONSTORE @ @2 | SUNIONSTORE @ @2',
-  'MULTI | DEL @ | SET @2 1 | EXEC | MULTI | DEL @ | SET @2 2 | EXEC',
   'UNLINK @ | UNLINK @',
   'SET @ 1 XX | EXPIRE @ 10 | HDEL @ f | LPOP @',
-  'MULTI | GET @ | SET @2 1 | EXEC | MULTI | GET @ | SET @2 2 | EXEC',
-  'MULTI | DEL @ | SET @2 1 | EXEC',
   'SET @ 1 | DEL @ | >WATCH @',
   'SET @ 1 | DEL @ | >WATCH @ | DEL @',
+  'SET @ 1 | DEL @ | >WATCH @ | DEL @ | DEL @ | DEL @',
+  'SET @2 1 | >WATCH @ | DEL @ | UNLINK @ | DEL @ | SETNX @2 2',
+  '>SET @2 1',
+  '>INCR @2 | >DEL @2',
   'SET @ 1 | RENAME @ @2 | >WATCH @',
   '>WATCH @ | SET @ 1 | >GET @ | DEL @ | >UNWATCH | >WATCH @',
+];
+
+/** The key stays missing, while another client writes a key that has the same hash tag, if any. */
+export const neighbourSteps: readonly string[] = [
+  'SET @2 1 | >MGET @ @2 | >KEYS @* | DEL @2',
+  'MULTI | DEL @ | SET @2 1 | EXEC | MULTI | DEL @ | SET @2 2 | EXEC',
+  'MULTI | GET @ | SET @2 1 | EXEC | MULTI | GET @ | SET @2 2 | EXEC',
+  'MULTI | DEL @ | SET @2 1 | EXEC',
 ];
 
 /** Resolves to whether the watcher's transaction has committed. */

@@ -138,6 +138,8 @@ export type ReadOutcome =
       readonly kind: 'missing';
       /** The fingerprint of the tombstone or expired version, if there is one. */
       readonly fingerprint: VersionFingerprint | undefined;
+      /** For a key in a key group, which leaves no tombstone: the version of the group's record, if there is one. */
+      readonly groupDot?: Dot | undefined;
       /** The stored record of the tombstone or expired version, if available. */
       readonly record?: StoredRecord | undefined;
       readonly moment?: symbol | undefined;

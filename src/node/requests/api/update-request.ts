@@ -93,6 +93,8 @@ export type Mutation =
       readonly written?: HlcTime | undefined;
       readonly takeover?: Takeover | undefined;
       readonly isExpiryOnly?: boolean;
+      /** Set if the trees are those of a key group in which the update has only deleted missing keys. */
+      readonly isNoOp?: boolean;
     }
   /**
    * Deletes the key. In every kind of change, `written` is set for an imported value or delete, and holds its original write time. The
@@ -100,6 +102,8 @@ export type Mutation =
    */
   | {
       readonly kind: 'delete';
+      /** Set if the key had a value during the update. The store cannot tell that of a key which the same update has created. */
+      readonly hasExisted?: boolean;
       readonly written?: HlcTime | undefined;
       readonly takeover?: Takeover | undefined;
     };
@@ -202,8 +206,8 @@ export interface UpdateInput extends KeyValues {
 }
 
 export interface RecordTimes extends WriteTimes {
-  /** The `lastValueTime` (core/record/history.ts) of the stored version. */
-  readonly lastValue?: HlcTime | undefined;
+  /** The record's `lastModifiedTime` (core/record/history.ts), including the earlier updates of the batch. */
+  readonly modified?: HlcTime | undefined;
 }
 
 /** The result of a change function on several keys, with at most one `Mutation` per key. */

@@ -37,9 +37,12 @@ export const transactionCommands: readonly Command[] = [
         const { watched, missingKeys } = session;
         const transaction = takeTransaction(session, 'EXEC');
         if (watched instanceof CommandError) throw watched;
-        const wasSeen = ({ key, dot }: WatchedKey): boolean =>
-          dot === undefined && missingKeys?.has(session.toStoredKey(key)) === false;
-        const expected = watched?.map((each) => (wasSeen(each) ? { key: each.key, dot: unreadDot } : each));
+        const expected = watched?.map((each): WatchedKey => {
+          if (each.dot !== undefined || missingKeys === undefined) return each;
+          const [{ key }, storedKey] = [each, session.toStoredKey(each.key)];
+          if (!missingKeys.has(storedKey)) return { key, dot: unreadDot };
+          return missingKeys.hasWritten(session.node.groupOf(storedKey)) ? { key, dot: undefined } : each;
+        });
         return transaction.runAndRecord(session, request, expected);
       },
     },
@@ -104,8 +107,11 @@ async function watch(session: Session, args: readonly Buffer[]): Promise<Reply> 
   // If a read fails, the keys count as changed. Unlike the refusal above, this does not fail a client that repeats the `WATCH`.
   session.watched = [...watched, ...newKeys.map((key) => ({ key, dot: unreadDot }))];
   const newWatchedKeys = await mapInBatches(newKeys, (key) => readWatchedKey(session, key));
-  for (const { key, dot } of newWatchedKeys)
-    if (dot === undefined) (session.missingKeys ??= new MissingKeys()).add(session.toStoredKey(key));
+  for (const { key, dot } of newWatchedKeys) {
+    if (dot !== undefined) continue;
+    const storedKey = session.toStoredKey(key);
+    (session.missingKeys ??= new MissingKeys()).add(storedKey, session.node.groupOf(storedKey));
+  }
   session.watched = [...watched, ...newWatchedKeys];
   return okReply;
 }
@@ -116,7 +122,8 @@ async function readWatchedKey(session: Session, key: Buffer): Promise<WatchedKey
     mode: 'dry run',
     keys: [key],
     onRead: (read) => {
-      missingAt = newestVersionOf(read)?.dot ?? missingAt;
+      const groupDot = read.kind === 'missing' ? read.groupDot : undefined;
+      missingAt = groupDot ?? newestVersionOf(read)?.dot ?? missingAt;
       return read;
     },
     work: ({ dot }): WatchedKey => (dot === undefined ? { key, dot, missingAt } : { key, dot }),

@@ -276,8 +276,8 @@ function runQueuedCall(handle: KeyHandle, call: Call): MaybeSliced<Reply> {
 function hasChanged(handle: KeyHandle, { key, dot, missingAt }: WatchedKey): boolean {
   if (!handle.forKey(key).hasVersion(dot)) return true;
   if (missingAt === undefined) return false;
-  const valueTime = handle.operation.findLastValueTime?.(key);
-  return valueTime !== undefined && compareTimes(valueTime, missingAt) > 0;
+  const modifiedTime = handle.operation.findModifiedTime?.(key);
+  return modifiedTime !== undefined && compareTimes(modifiedTime, missingAt) > 0;
 }
 
 /** Runs a connection or server command of an atomic transaction. Throws, and so aborts the transaction, unless the command is merely refused. */
