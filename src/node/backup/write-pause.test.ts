@@ -64,10 +64,13 @@ for (const [name, options, write] of writeCases)
 
 test('a write that is paused beyond its timeout is not blamed on a clock', () =>
   withSimCluster({}, async ({ node, world }) => {
-    await Promise.all([1, 2, 3].map((number) => pauseWrites(node(number), 4_000)));
+    await Promise.all([1, 2, 3].map((number) => pauseWrites(node(number), 9_000)));
     assert.equal((await put(node(1), keyOf(0))).kind, 'unknown');
-    await world.sleep(2.05 * second);
-    for (const number of [1, 2, 3]) assert.notEqual(await node(number).local.get(keyOf(0)), undefined);
+    await world.sleep(8 * second);
+    for (const number of [1, 2, 3]) {
+      assert.equal(node(number).counters()['clock.lagging'], undefined);
+      assert.notEqual(await node(number).local.get(keyOf(0)), undefined);
+    }
   }));
 
 test('a pause is confirmed only once no commit is in flight, since a node of 0.12.0 would resolve its intents', () => {
