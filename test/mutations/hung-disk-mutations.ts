@@ -235,7 +235,7 @@ export const hungDiskMutations: readonly Mutation[] = [
     name: 'departed-short-pause',
     guarantee: 'a client that gave up during a short pause has not left at once',
     file: 'src/serving/operations/departure-timer.ts',
-    find: 'this.#stalls.shortPauses.measureUnreadMs(elapsedMs)',
+    find: 'shortPauses.measureUnreadMs(elapsedMs)',
     replace: '0',
     tests: ['src/serving/operations/departure-timer.test.ts'],
   },

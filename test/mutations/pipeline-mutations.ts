@@ -4,6 +4,7 @@ import type { Mutation } from './mutation.ts';
 
 const rules = 'src/redis/engine/pipeline/order-rules.ts';
 const scheduler = 'src/redis/engine/pipeline/scheduler.ts';
+const selection = 'src/redis/engine/pipeline/select-merge.ts';
 const classification = 'src/redis/engine/pipeline/classify-call.ts';
 const connection = 'src/redis/server/connection/redis-connection.ts';
 const heldInput = 'src/redis/server/connection/held-input.ts';
@@ -14,16 +15,57 @@ const heldInputTests = ['src/redis/server/connection/held-input.test.ts'];
 const connections = ['src/redis/server/connection/redis-connection.test.ts'];
 const wakeOrder = ['src/redis/server/connection/wake-order.test.ts'];
 const scheduling = ['src/redis/engine/pipeline/scheduler.test.ts'];
+const order = ['test/simulation/pipeline-order.test.ts'];
 const merges = ['test/simulation/pipeline-merges.test.ts'];
 
 export const pipelineMutations: readonly Mutation[] = [
   {
     name: 'pipeline-simple-write-waits',
     guarantee: 'a SET or a delete takes effect after the earlier updates of its connection',
-    file: scheduler,
-    find: "return writeOrder === 'none' ? dependency : writeOrder;",
+    file: rules,
+    find: "return order === 'none' ? dependency : order;",
     replace: 'return dependency;',
     tests: wakeOrder,
+  },
+  {
+    name: 'pipeline-order-large-set',
+    guarantee: 'a small SET takes effect after an earlier large one',
+    file: 'src/redis/engine/pipeline/merge-policy.ts',
+    find: 'request.requestBytes > smallWriteBytesMax',
+    replace: 'false',
+    tests: order,
+  },
+  {
+    name: 'pipeline-order-set-behind-update',
+    guarantee: 'a SET that follows an update of its key is not overtaken',
+    file: scheduler,
+    find: 'this.#followsUpdateOfKey(request)',
+    replace: 'false',
+    tests: scheduling,
+  },
+  {
+    name: 'pipeline-order-set-behind-script',
+    guarantee: 'a SET of a key that an earlier script has updated is not overtaken',
+    file: scheduler,
+    find: 'if (this.#hasUpdated) this.#reclassifyWaitingWrites();',
+    replace: '',
+    tests: scheduling,
+  },
+  {
+    name: 'pipeline-order-guarded-reads',
+    guarantee: 'a read does not see the undeclared write of a later script',
+    file: 'src/redis/engine/pipeline/run-merge.ts',
+    find: 'if (usedReads.length === 0) return reply;',
+    replace: 'if (usedReads.length >= 0) return reply;',
+    tests: order,
+  },
+  {
+    name: 'pipeline-order-many-contended-writes',
+    guarantee: 'a pipeline of contended keys does not take a round trip for each command',
+    file: selection,
+    find: 'this.#hasManyContendedWrites())',
+    replace: 'false)',
+    tests: order,
   },
   {
     name: 'pipeline-delete-waits',
@@ -67,11 +109,11 @@ export const pipelineMutations: readonly Mutation[] = [
   },
   {
     name: 'pipeline-waking-write-waits',
-    guarantee: 'a script or a waking write takes effect after the earlier writes of its connection',
+    guarantee: 'a waking write follows the earlier writes of its connection, even where nothing merges',
     file: rules,
-    find: "orderedWrite: { isWrite: true, follows: 'writes'",
-    replace: "orderedWrite: { isWrite: true, follows: 'none'",
-    tests: wakeOrder,
+    find: "wakingWrite: { isWrite: true, follows: 'writes'",
+    replace: "wakingWrite: { isWrite: true, follows: 'none'",
+    tests: scheduling,
   },
   {
     name: 'pipeline-message-follows-writes',
@@ -85,16 +127,16 @@ export const pipelineMutations: readonly Mutation[] = [
     name: 'pipeline-merge-waits',
     guarantee: 'a merge starts after the non-members before its last member',
     file: scheduler,
-    find: ' && this.#requests[merge.length - 1] === merge.at(-1)',
-    replace: '',
+    find: 'this.#requests[merge.members.length + merge.laterReadCount - 1] === merge.members.at(-1)',
+    replace: 'true',
     tests: scheduling,
   },
   {
     name: 'pipeline-merge-ends',
     guarantee: 'a merge ends at the first non-member that must follow a member',
-    file: scheduler,
-    find: 'followsMember || members.length === 0',
-    replace: 'members.length === 0',
+    file: selection,
+    find: 'if (!isWaiting || !isKeyRead(request)) return false;',
+    replace: 'if (!isWaiting || !isKeyRead(request)) return true;',
     tests: scheduling,
   },
   {
@@ -116,9 +158,9 @@ export const pipelineMutations: readonly Mutation[] = [
   {
     name: 'pipeline-merge-avoids-contention',
     guarantee: 'a merge across records ends before a contended record',
-    file: scheduler,
-    find: 'if (isContended && records.size > 1) break;',
-    replace: '',
+    file: selection,
+    find: '!this.#isContended || size === 1',
+    replace: 'true',
     tests: merges,
   },
   {
@@ -132,8 +174,8 @@ export const pipelineMutations: readonly Mutation[] = [
   {
     name: 'pipeline-merge-competes',
     guarantee: 'scripts on several keys keep merging under contention',
-    file: scheduler,
-    find: 'if (members.length === 0 && records.size > 1) isContended = false;',
+    file: selection,
+    find: 'if (this.#writes.length === 0 && size > 1) this.#isContended = false;',
     replace: '',
     tests: merges,
   },
@@ -170,11 +212,11 @@ export const pipelineMutations: readonly Mutation[] = [
     tests: merges,
   },
   {
-    name: 'simulator-finds-early-scripts',
-    guarantee: 'the simulator sees a script overtake an earlier write of its connection',
-    file: classification,
-    find: 'return requestKinds.orderedWrite;',
-    replace: 'return script === undefined ? requestKinds.orderedWrite : requestKinds.update;',
+    name: 'simulator-finds-early-commands',
+    guarantee: 'the simulator sees a command overtake an earlier write of its connection',
+    file: rules,
+    find: "travelTogether || sharesQueue(earlier, later) ? 'start' : 'finish'",
+    replace: "'start'",
     tests: ['src/sim/scenarios/pipelines.test.ts'],
   },
   {

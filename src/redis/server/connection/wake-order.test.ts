@@ -40,7 +40,7 @@ async function startAfterSlowWrite(context: TestContext, config?: Parameters<typ
   return { ...harness, send };
 }
 
-test('a write that can wake a blocked client takes effect after the earlier writes of its connection', async (context) => {
+test('an update of any kind takes effect after the earlier writes of its connection', async (context) => {
   const { send, node } = await startAfterSlowWrite(context);
   node.treeThresholdBytes = 4096;
   for (const request of [
@@ -58,7 +58,7 @@ test('a write that can wake a blocked client takes effect after the earlier writ
     assert.equal(isOvertaken, false, request);
   }
   for (const request of ['HSET other a 1', 'INCR n', 'LPOP q'])
-    assert.equal((await send(request)).isOvertaken, true, request);
+    assert.equal((await send(request)).isOvertaken, false, request);
 });
 
 test('a SET or a delete takes effect after the earlier writes of its connection, unless a setting lifts that', async (context) => {
