@@ -253,3 +253,13 @@ test('three nodes open the data of commit 21cc6ea4c, and store their members and
     const { state } = await ClusterFile.open(new FileDisk({ root: cluster.dataDirectory('n1') }));
     assert.deepEqual([state?.record?.members.map(({ id }) => id), state?.record?.n], [['n1', 'n2', 'n3'], 3]);
   }));
+
+test('three nodes open the data of commit 18a5d8f68, with its deletes of missing keys [slow]', () =>
+  withFormerData('level-7', { n: 3, r: 2, w: 2 }, async (redis) => {
+    const missing = ['gone', 'never', '{shop}never'];
+    assert.deepEqual(await redis.mget('plain', '{shop}stock', 'counter'), ['hello', '12', '7']);
+    assert.deepEqual(await redis.mget(missing), [null, null, null]);
+    await redis.watch(missing);
+    assert.equal(await redis.del(missing), 0);
+    assert.deepEqual(await redis.multi().incr('gone').exec(), [[null, 1]]);
+  }));

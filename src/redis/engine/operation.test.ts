@@ -123,7 +123,7 @@ test('pipelined updates of one key are batched in order, and each gets its own r
     replies.map((reply) => reply.trim()),
     [':1', ':6', ':2', '-ERR value is not an integer or out of range', ':0', ':61', '$2\r\n61', ':62', ':1'],
   );
-  assert.equal(changes, 3);
+  assert.equal(changes, 2);
 
   changes = 0;
   const parts = ['SETBIT bits 1 1', 'SETBIT bits 2 1', 'SETRANGE bits 1 x'];

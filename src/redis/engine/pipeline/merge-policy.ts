@@ -95,7 +95,12 @@ export function isMergeable(session: Session, request: PendingRequest): boolean 
 /** Keys in several regions share no transaction. */
 function allowsMerges(session: Session): boolean {
   const { node, server } = session;
-  return server.transactions === 'all' && (node.members.record.regions?.others.length ?? 0) === 0;
+  const { record, regions } = node.members;
+  return (
+    server.transactions === 'all' &&
+    !regions.home.hasRemoteHomes &&
+    (record.regions?.others.length ?? 0) === 0
+  );
 }
 
 function isAtomicUpdate(session: Session, call: Call): boolean {
