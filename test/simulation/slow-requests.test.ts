@@ -250,6 +250,7 @@ test('forwarding: a quick update waits for a slow one in the same message to a w
     await harness.world.sleep(50 * millisecond);
     const client = harness.connect(other);
     client.session.server.history.recent.slowerThanMs = 0;
+    Object.assign(client.session.server, { unorderedPrefixes: [bytes('k')] });
     await Promise.all([slowKey, quickKey].map((key) => client.call(`INCR ${key}`)));
     assert.deepEqual(listSlow(client), [`INCR ${slowKey}: contention`, `INCR ${quickKey}: forwarding`]);
   }));

@@ -37,6 +37,8 @@ test('a large write stays in the request budget until it ends, even if its conne
   const client = await harness.connect();
   client.send(Buffer.concat(['SET', 'APPEND'].map((name) => multibulk(name, 'a', 'x'.repeat(100_000)))));
   await until(() => writes.length === 1 && stats.requestBytes > 200_000);
+  // The client waits long enough to count as having given up.
+  harness.node.wallMs += 100;
   client.socket.resetAndDestroy();
   // The second write has not started, and never will.
   await until(() => stats.requestBytes < 200_000);
@@ -167,12 +169,16 @@ for (const { clients, depth, valueBytes } of [
   test(`a small container that stays near its limit serves ${clients} pipelines of ${depth} × ${valueBytes} bytes`, async (context) => {
     const memory = { totalBytes: 2 ** 29, heapBytes: 2 ** 28 };
     const limits = { ...computeRedisLimits(1 << 20, memory), headroom: new Headroom(memory, () => 430e6) };
-    const harness = await startRedisHarness(context, { valueBytesMax: 1 << 20, limits });
+    const harness = await startRedisHarness(context, {
+      valueBytesMax: 1 << 20,
+      limits,
+      unorderedPrefixes: ['k'],
+    });
     const writes = suspendWrites(harness.node);
     const sockets = await Promise.all(Array.from({ length: clients }, () => harness.connect()));
     for (const [id, client] of sockets.entries()) {
       for (let index = 0; index < depth; index++)
-        client.send(multibulk('SET', `${id}:${index}`, 'x'.repeat(valueBytes)));
+        client.send(multibulk('SET', `k${id}:${index}`, 'x'.repeat(valueBytes)));
     }
     await until(() => writes.length === clients * depth);
     for (const write of writes) write.complete();
@@ -186,12 +192,13 @@ test('in a small container, pipelines of large values wait for their own writes 
   const harness = await startRedisHarness(context, {
     valueBytesMax: mebibyte,
     limits: { ...limits, headroom: new Headroom(smallContainer, () => 200e6) },
+    unorderedPrefixes: ['k'],
   });
   const writes = suspendWrites(harness.node);
   const clients = await Promise.all(Array.from({ length: 4 }, () => harness.connect()));
   for (const [id, client] of clients.entries())
     for (let index = 0; index < 30; index++)
-      client.send(multibulk('SET', `${id}:${index}`, Buffer.alloc(3e5)));
+      client.send(multibulk('SET', `k${id}:${index}`, Buffer.alloc(3e5)));
   await until(() => harness.sockets.every((socket) => socket.isPaused()));
   for (let index = 0; index < 120; index++) {
     await until(() => writes.length > index);
