@@ -227,8 +227,16 @@ export const hungDiskMutations: readonly Mutation[] = [
     guarantee:
       'the pipeline of a client that has left at once runs, although its first reply provokes a reset',
     file: 'src/redis/server/connection/redis-connection.ts',
-    find: 'this.session.presence.whenGivenUp(() => this.#close());',
-    replace: 'this.#close();',
+    find: 'this.#socket.errored === null',
+    replace: 'true',
+    tests: ['test/simulation/departed-clients.test.ts'],
+  },
+  {
+    name: 'departed-behind-slow-request',
+    guarantee: 'a client that has given up on a slow command loses the writes behind it',
+    file: 'src/redis/server/connection/request-runner.ts',
+    find: 'if (this.#session.isDisconnected) this.#detectAbandonedWait(pending);',
+    replace: '',
     tests: ['test/simulation/departed-clients.test.ts'],
   },
   {

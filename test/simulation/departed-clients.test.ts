@@ -262,21 +262,25 @@ test('the time that an HTTP client spends on its upload is no wait [slow]', (con
     assert.equal(await stage.read('k'), 'old');
   }));
 
-for (const [leavesAtMs, expected] of [
-  [1, ['older', 0]],
-  [100, ['missing', 1]],
+for (const [leavesAtMs, delayMs, expected] of [
+  [1, 1_100, ['1', 0]],
+  [100, 200, ['1', 0]],
+  [100, 1_100, ['missing', 1]],
 ] as const) {
-  test(`a reset after ${leavesAtMs} ms ${leavesAtMs > 50 ? 'drops and counts' : 'spares'} the commands that have not started [slow]`, (context) =>
-    withStage(context, false, async (stage) => {
-      const { socket } = stage.connect('redis');
-      stage.slowDown(1, 100);
-      await stage.node(1).put({ key: bytes('awake'), value: bytes('') });
-      socket.sendFromClient('SET k old\r\nAPPEND k er\r\n');
-      await stage.world.sleep(leavesAtMs * 1_000);
-      socket.destroy(new Error('ECONNRESET'));
-      await stage.world.sleep(2 * second);
-      assert.deepEqual([await stage.read('k'), stage.count('writes.dropped.reset')], expected);
-    }));
+  for (const close of ['reset', 'EOF'])
+    test(`a write behind a command of ${delayMs} ms, and before its ${close} after ${leavesAtMs} ms, leaves the value "${expected[0]}" [slow]`, (context) =>
+      withStage(context, false, async (stage) => {
+        const { socket } = stage.connect('redis');
+        await stage.node(1).put({ key: bytes('awake'), value: bytes('') });
+        stage.slowDown(1, delayMs);
+        socket.sendFromClient('INCR slow\r\nINCR k\r\n');
+        await stage.world.sleep(leavesAtMs * 1_000);
+        stage.slowDown(1, 0);
+        if (close === 'reset') socket.destroy(new Error('ECONNRESET'));
+        else socket.closeFromClient();
+        await stage.world.sleep(4 * second);
+        assert.deepEqual([await stage.read('k'), stage.count('writes.dropped.pipeline')], expected);
+      }));
 }
 
 for (const [pauseMs, expected] of [

@@ -35,6 +35,7 @@ test('mixed pipelines of 80 commands take at most five round trips [slow]', () =
       ['GET j$; EXPIRE j$ 60', 3],
       ['INCR k$; GET l$', 5],
       ['DEL m$; SET m$ 1', 5],
+      ['SETEX p$ 60 1; SETEX p$ 60 2', 5],
       ['SET n$ 1; SADD o $', 5],
     ] as const) {
       const roundTrips = await counted.countRoundTrips(() => send(client, shape, 40));
@@ -120,6 +121,18 @@ test('with two of five nodes down, only the commands whose keys lack a quorum fa
       [],
     );
   }));
+
+for (const [title, nodes, config] of [
+  ['W = 1', 3, { quorum: { n: 3, r: 2, w: 1 } }],
+  ['R = 1', 3, { quorum: { n: 3, r: 1, w: 2 } }],
+  ['a sloppy quorum', 5, { quorumMode: 'sloppy' }],
+] as const)
+  test(`with ${title}, pipelined SETs keep their keys out of consensus [slow]`, () =>
+    withCountedCluster({ nodes, config }, async (counted) => {
+      await send(counted.connect(), `GET a$; SET a$ 1; SET b$ ${large}; SETEX a$ 60 2`, 10);
+      for (const key of ['a5', 'b5'])
+        assert.ok(counted.replicasOf(key).every(({ api }) => api?.isUnderConsensus(bytes(key)) === false));
+    }));
 
 for (const options of ['', ' NOLOOP'])
   test(`CLIENT TRACKING ON${options} tracks a read that is a member of a merge`, () =>

@@ -243,8 +243,11 @@ export class OperationHandles implements OperationContext {
   get group(): OperationKeyGroup | undefined {
     const { server, isMerge } = this.#operation;
     // A script lists the group of its own first key, but the first key of a merge may be that of another member.
-    if (isMerge)
+    if (isMerge) {
+      const { name } = this.#runningScript?.firstHandle ?? this.firstHandle;
+      if (server.node.groupOf(toStoredKey(server.database, name)) === undefined) return undefined;
       throw new OperationAbortedError(new CommandError('ERR a script that lists keys must run on its own'));
+    }
     const name = this.#isAtomic ? server.node.groupOf(this.#firstEntry.storedKey) : undefined;
     return name && { server, name, keysAfter: (after, limit) => this.#keysAfter(after, limit) };
   }

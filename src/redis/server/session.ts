@@ -407,7 +407,7 @@ export class Session implements WaitingClient {
   }
 
   /** Counts a read as a hit or a miss for `INFO`. */
-  onRead({ kind }: ReadOutcome): void {
+  onRead({ kind }: Pick<ReadOutcome, 'kind'>): void {
     if (kind === 'found') this.server.stats.hits++;
     else if (kind === 'missing') this.server.stats.misses++;
   }

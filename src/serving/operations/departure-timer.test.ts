@@ -8,7 +8,6 @@ import { ShortPauses } from './short-pauses.ts';
 type Step =
   | number
   | { readonly runs: number }
-  | { readonly oldestRequestMs: number }
   | 'tick'
   | 'input'
   | 'stall'
@@ -45,7 +44,6 @@ function measureGraceMs(steps: readonly Step[], acceptWaitMs = 0): number {
     else if (step === 'input') timer.onIdleInput(nowMs);
     else if (step === 'stall') stalledAtMs = nowMs;
     else if (typeof step === 'string') timer[step]();
-    else if ('oldestRequestMs' in step) timer.onOldestRequest(step.oldestRequestMs);
     else for (let ms = 0; ms < step.runs; ms += 20) for (const part of [20, 'tick'] as const) play(part);
   };
   for (const step of steps) play(step);
@@ -63,7 +61,6 @@ const cases: readonly (readonly [string, number, ...Step[]])[] = [
   ['had waited before such a tick', 0, 'input', { runs: 100 }, 200, 'tick'],
   ['has had earlier requests answered', Infinity, 'input', second, 'input'],
   ['still waits for an earlier request', 0, 'input', second, 'onPipelinedInput'],
-  ['has kept sending, and was answered', Infinity, 'input', second, { oldestRequestMs: 5 }],
   ['is throttled for 200 ms', 800, ...throttled, { runs: 200 }],
   ['was throttled for a second, just before', 0, ...throttled, second, 'onReadingResumed', 5, 'input'],
   ['was throttled long ago', Infinity, ...throttled, 'onReadingResumed', second, 'input'],

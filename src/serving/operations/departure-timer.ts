@@ -66,12 +66,6 @@ export class DepartureTimer {
     if (this.#backlogUntilMs === undefined) this.presence.stallCountAtSend = this.#stalls.drainedStallCount;
   }
 
-  /** Called if all requests that arrived more than `ageMs` ago are known to have been answered. */
-  onOldestRequest(ageMs: number): void {
-    if (this.#backlogUntilMs === undefined)
-      this.#sinceMs = Math.max(this.#sinceMs, this.#clock.now() - ageMs);
-  }
-
   onReadingPaused(): void {
     this.#backlogUntilMs = Infinity;
   }

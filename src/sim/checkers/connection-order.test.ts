@@ -36,6 +36,7 @@ function check(
     writeOrders,
     unorderedPrefixes: ['rl:'],
     maySwapSmallSets,
+    isSloppy: false,
   })
     .map(({ message }) => message)
     .join('\n');

@@ -40,10 +40,11 @@ export function checkConnectionOrder({
   writeOrders,
   unorderedPrefixes,
   maySwapSmallSets,
+  isSloppy,
 }: PipelineHistory): Violation[] {
   const effects = requests
     .filter(({ outcome }) => outcome !== 'refused')
-    .flatMap((request) => relaxOrder(request, unorderedPrefixes))
+    .flatMap((request) => relaxOrder(isSloppy ? relaxPlainCommand(request) : request, unorderedPrefixes))
     .flatMap(splitIntoEffects);
   const accessesByKey = groupByKey(
     effects.flatMap((effect) =>
@@ -85,6 +86,12 @@ function mustFollow(earlier: PipelinedRequest, later: PipelinedRequest): boolean
   if (spansKeys(earlier) || spansKeys(later)) return isWrite(earlier) || isWrite(later);
   const waitsForUnordered = ['one-key script', 'function', 'waking write'].includes(later.kind);
   return isWrite(earlier) && (!isUnordered || waitsForUnordered);
+}
+
+function relaxPlainCommand(request: PipelinedRequest): PipelinedRequest {
+  return request.kind === 'command' || request.kind === 'small set'
+    ? { ...request, kind: 'unordered' }
+    : request;
 }
 
 /** The rules of `redisUnordered`: returns the single-key commands as which a request on unordered keys counts, or else the request. */

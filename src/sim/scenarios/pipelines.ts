@@ -118,6 +118,7 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
     workload: plan.workload,
     unorderedPrefixes,
     maySwapSmallSets: plan.nodes > plan.quorum.n,
+    isSloppy: plan.quorumMode === 'sloppy' && plan.nodes > plan.quorum.n,
   });
   const errors = (await startCluster(context)) ? [] : ['the cluster did not become ready'];
   if (!(await retryWithoutLoss(cluster, () => workload.loadFunctions())))

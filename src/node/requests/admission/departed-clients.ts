@@ -73,7 +73,7 @@ export interface Stall {
 }
 
 /** The queue in which a request has waited, or a recent stall that may have delayed it. */
-export type Delay = 'overload' | 'large-writes' | 'replicas' | Stall;
+export type Delay = 'overload' | 'large-writes' | 'replicas' | 'pipeline' | Stall;
 
 export type DropCause = keyof typeof dropReasons;
 
@@ -88,7 +88,7 @@ export function findDropCause(
   if (typeof delay === 'object' && delay.countAtFreeze > (presence?.stallCountAtSend ?? Infinity))
     return 'pause';
   if (presence?.hasLeftAtOnce === true) return undefined;
-  if (delay === 'overload' || delay === 'replicas') return delay;
+  if (typeof delay === 'string') return delay;
   if (delay !== undefined && mayHaveSentBefore(client, delay)) return delay.cause;
   return presence?.hasDroppedWrite === true ? 'earlier-drop' : undefined;
 }
@@ -111,6 +111,7 @@ const dropReasons = {
   overload: 'it was queued while this node was overloaded or starting',
   'large-writes': "it was queued behind other clients' large writes",
   replicas: "the key's replicas were slow to report its timestamp",
+  pipeline: 'an earlier command of the connection took over a second',
   pause: 'this process had paused',
   disk: 'the disk had stalled',
   'earlier-drop': 'an earlier write of the connection was dropped',

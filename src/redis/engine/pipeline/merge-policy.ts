@@ -7,6 +7,7 @@
  */
 
 import { StoreError } from '../../../core/errors.ts';
+import { quorumSizes } from '../../../node/consensus/quorum-sizes.ts';
 import { replicaLimits } from '../../../node/replica-limits.ts';
 import { clientLimits } from '../../../serving/client-limits.ts';
 import { toBinaryText } from '../../../values/text-codec.ts';
@@ -22,7 +23,7 @@ import { isKeyRead, requestKinds } from './order-rules.ts';
 import type { SchedulingPolicy } from './scheduler.ts';
 import type { MergeCandidate } from './select-merge.ts';
 
-const { plainWrite, blindUpdate } = requestKinds;
+const { read, plainWrite, blindUpdate } = requestKinds;
 /** A larger `SET` gets a message of its own, which a later small one can overtake. */
 const smallWriteBytesMax = replicaLimits.batchedCallBytesMax;
 
@@ -59,7 +60,11 @@ export class SessionMergePolicy implements SchedulingPolicy<PendingRequest> {
   classify(request: PendingRequest): void {
     const session = this.#session;
     const key = request.args[1];
-    request.allowsMerges = allowsMerges(session) && !(key !== undefined && session.keepsSiblings(key));
+    const isPlain = request.kind === plainWrite || request.kind === read;
+    request.allowsMerges =
+      allowsMerges(session) &&
+      !(key !== undefined && session.keepsSiblings(key)) &&
+      !(isPlain && arePlainWritesMoreAvailable(session.node));
     if (request.kind !== plainWrite || !request.allowsMerges || request.isUnordered === true) return;
     if (request.requestBytes > smallWriteBytesMax || (request.queuedAtMs !== 0 && this.takesRound(request)))
       request.kind = blindUpdate;
@@ -101,6 +106,23 @@ function allowsMerges(session: Session): boolean {
     !regions.home.hasRemoteHomes &&
     (record.regions?.others.length ?? 0) === 0
   );
+}
+
+/** By cluster record, which changes with the members and with N. */
+const availabilityVerdicts = new WeakMap<object, boolean>();
+
+/** Whether a key would survive fewer failures once a merge has put it under consensus. */
+function arePlainWritesMoreAvailable(node: Session['node']): boolean {
+  const { record } = node.members;
+  let verdict = availabilityVerdicts.get(record);
+  if (verdict === undefined) {
+    const { quorum, quorumMode } = node.ring();
+    const { prepare, accept } = quorumSizes(quorum);
+    const hasFallbacks = quorumMode === 'sloppy' && record.members.length > quorum.n;
+    verdict = hasFallbacks || Math.max(prepare, accept) > quorum.w;
+    availabilityVerdicts.set(record, verdict);
+  }
+  return verdict;
 }
 
 function isAtomicUpdate(session: Session, call: Call): boolean {

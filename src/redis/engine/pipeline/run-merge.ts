@@ -47,7 +47,7 @@ export async function runMerge(
   if (reply.kind !== 'array') return members.map(() => toUnknownReply(reply));
   let end = 0;
   return members.map((member) => {
-    if (member.transaction === undefined) return reply.items[end++] ?? nullReply;
+    if (member.transaction === undefined) return countRead(member, reply.items[end++] ?? nullReply);
     const memberCalls = listCalls(member);
     for (const call of memberCalls) if (call.command.flags.includes('write')) recordChange(session, call);
     return arrayReply(reply.items.slice(end, (end += memberCalls.length)));
@@ -123,6 +123,12 @@ function guardReads(work: OperationBody, reads: readonly PendingRequest[]): Oper
       for (const read of usedReads) read.isUsedByScript = true;
       throw new OperationAbortedError(new CommandError('ERR a script uses the key of an earlier read'));
     });
+}
+
+/** Counts a `GET` as a hit or a miss for `INFO`. */
+function countRead({ plainAccess, client }: PendingRequest, reply: Reply): Reply {
+  if (plainAccess === 'read') client.onRead({ kind: reply.kind === 'null' ? 'missing' : 'found' });
+  return reply;
 }
 
 function toUnknownReply(reply: Reply): Reply {

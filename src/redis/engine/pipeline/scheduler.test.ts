@@ -87,6 +87,7 @@ class Pipeline {
         stage: 'unscheduled',
         blocker: undefined,
         mergeLengthMax: 128,
+        mergeCount: 0,
         wavesLeft: 3,
       } as const;
       return {
@@ -160,7 +161,7 @@ const fullOrder: Table = {
   'a SET behind an unfinished update of its key is ordered like an update': 'DEL a | SET a | SET b',
   'so is a SET of a key that an earlier script has updated': 'EVAL a | SET derived | SET b',
   'unordered keys neither wait nor hold up others': 'INCR a, CACHE b, PEEK c, INCR a | GET d',
-  'commands on one key keep their order': 'GET a, GET a | SET a | GET a | SETEX a | SETEX a | GET a',
+  'commands on one key keep their order': 'GET a, GET a | SET a | SETEX a | GET a',
   'commands in one lane share a round':
     'SET a, SET a | PUSH a, INCR a, PUSH a | MGET a b | EVAL_GROUP g, EVAL_GROUP g',
   'a write does not wait for a read of another key': ['SET a, GET b, SET c', 'SET a, SET c | GET b'],
@@ -193,6 +194,8 @@ const fullOrder: Table = {
   'a read joins a merge in which a script uses its key': 'SET x | EVAL a + GET derived + EVAL b',
   'plain writes merge only for the sake of several reads':
     'GET a | SET a + GET b + SET b + GET c + SET c | MGET x y | SET d | GET e | SET e',
+  'plain writes merge if several of them repeat their keys':
+    'SETEX a | SETEX a + SETEX b + SETEX b + SET c + SETEX c | SET d',
   'a merge ends at a transaction behind a read of another key': 'SET x | INCR a | GET b | EXEC c d',
   'a merge ends at an unordered write of a key whose read runs after it': [
     'SET x, INCR a, INCR b, GET c, CACHE c, INCR d',
@@ -251,11 +254,15 @@ for (const table of [fullOrder, weakerOrder]) {
   }
 }
 
-test('a long merge that is refused runs in shorter merges', () => {
+test('a long merge that is refused twice runs in shorter merges', () => {
   const pipeline = new Pipeline(`SET x${', DEL a, DEL b'.repeat(8)}`);
   pipeline.advance();
   pipeline.finish(0);
-  pipeline.refuse(pipeline.advance().flat());
+  for (let count = 0; count < 2; count++) {
+    const members = pipeline.advance().flat();
+    assert.equal(members.length, 16);
+    pipeline.refuse(members);
+  }
   assert.equal(pipeline.run(), Array.from({ length: 8 }, () => 'DEL a + DEL b').join(' | '));
 });
 

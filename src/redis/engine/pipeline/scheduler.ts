@@ -21,6 +21,8 @@ export interface ScheduledRequest extends MergeableRequest {
   /** The earlier request that this one was last found waiting for. */
   blocker: ScheduledRequest | undefined;
   mergeLengthMax: number;
+  /** The refused merges in which the request has run. */
+  mergeCount: number;
   wavesLeft: number;
 }
 
@@ -117,10 +119,13 @@ export class Scheduler<Request extends ScheduledRequest> {
 
   /** Called when a merge is known to have changed nothing. Its members wait again, and start singly or in other merges. */
   onMergeRefused({ members, guardedReads }: Merge<Request>): void {
-    const lacksReads = guardedReads.some(({ isUsedByScript }) => isUsedByScript);
+    // A merge that has yielded competes the next time, and one that lacked reads gets them.
+    const mayHaveYielded = members.length >= refusedMergeParts && members[0]?.mergeCount === 0;
+    const staysWhole = mayHaveYielded || guardedReads.some(({ isUsedByScript }) => isUsedByScript);
     for (const member of members) {
       member.stage = 'waiting';
-      if (!lacksReads) member.mergeLengthMax = Math.floor(members.length / refusedMergeParts);
+      member.mergeCount++;
+      if (!staysWhole) member.mergeLengthMax = Math.floor(members.length / refusedMergeParts);
     }
     this.#unstartedCount += members.length;
     this.#hasChanged = true;

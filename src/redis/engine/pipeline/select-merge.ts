@@ -49,9 +49,9 @@ export interface Merge<Request> {
  * Up to this many writes of contended records run on their own, at about two round trips each. Competing merges take turns across the
  * whole cluster, so shorter ones are slower than that.
  */
-const yieldingWritesMax = 16;
-/** A merge that begins with a plain `SET` puts keys under consensus for the sake of reads. For fewer than this many, that does not pay. */
-const readsAfterPlainWriteMin = 2;
+const yieldingWritesMax = 6;
+/** A merge that begins with a plain `SET` puts keys under consensus. That pays only if this many `SET`s would wait for their own keys. */
+const keyWaitsMin = 2;
 
 const { plainWrite, script } = requestKinds;
 
@@ -66,8 +66,7 @@ export function selectMerge<Request extends MergeableRequest>(
   for (const request of requests) if (!draft.offer(request)) break;
   const merge = draft.finish();
   if (!waitForEachOther(merge.members)) return undefined;
-  const isPlain = requests[0]?.kind === plainWrite;
-  return isPlain && merge.members.filter(isKeyRead).length < readsAfterPlainWriteMin ? undefined : merge;
+  return requests[0]?.kind === plainWrite && draft.keyWaitCount < keyWaitsMin ? undefined : merge;
 }
 
 function waitForEachOther(requests: readonly MergeableRequest[]): boolean {
@@ -77,6 +76,8 @@ function waitForEachOther(requests: readonly MergeableRequest[]): boolean {
 }
 
 class MergeDraft<Request extends MergeableRequest> {
+  /** The number of plain writes among the members that would wait for an earlier request on their key. */
+  keyWaitCount = 0;
   readonly #requests: readonly Request[];
   readonly #policy: MergePolicy<Request>;
   readonly #writes: Request[] = [];
@@ -132,10 +133,17 @@ class MergeDraft<Request extends MergeableRequest> {
       } else if (write.kind === script) guarded.push(read);
       else return false;
     }
+    const isPlain = write.kind === plainWrite;
+    if (isPlain && !write.allowsMerges && joining.length > 0) return false;
+    const repeatsKey = (earlier: Request): boolean =>
+      earlier.kind === plainWrite && findWait(earlier, write) === 'finish';
+    const waitsForKey =
+      isPlain && write.allowsMerges && (joining.length > 0 || this.#writes.some(repeatsKey));
+    if (waitsForKey) this.keyWaitCount++;
     for (const read of joining) this.#reads.set(read, 'member');
     for (const read of guarded) this.#reads.set(read, 'guarded');
     this.#writes.push(write);
-    if (write.kind !== plainWrite || joining.length > 0) this.#lastMember = write;
+    if (!isPlain || waitsForKey) this.#lastMember = write;
     return true;
   }
 

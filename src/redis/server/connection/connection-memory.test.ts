@@ -30,16 +30,14 @@ test('a request lets go of its reply once that is sent, although the rest of its
   assert.equal(await client.reply(), '$1\r\n2\r\n');
 });
 
-test('a large write stays in the request budget until it ends, even if its connection is reset', async (context) => {
+test('a large write stays in the request budget until it ends, even if the node closes its connection', async (context) => {
   const harness = await startRedisHarness(context, { valueBytesMax: 1 << 20 });
   const { stats } = harness.frontend;
   const writes = suspendWrites(harness.node);
   const client = await harness.connect();
   client.send(Buffer.concat(['SET', 'APPEND'].map((name) => multibulk(name, 'a', 'x'.repeat(100_000)))));
   await until(() => writes.length === 1 && stats.requestBytes > 200_000);
-  // The client waits long enough to count as having given up.
-  harness.node.wallMs += 100;
-  client.socket.resetAndDestroy();
+  harness.sockets[0]?.destroy();
   // The second write has not started, and never will.
   await until(() => stats.requestBytes < 200_000);
   assert.ok(stats.requestBytes > 100_000);

@@ -35,3 +35,11 @@ export class OrphanedRequests {
     this.#bytesByRequest.delete(pending);
   }
 }
+
+/** Counts the writes that a closed connection drops. Input that has not been parsed is lost too, but nobody knows how many writes it holds. */
+export function recordUnstartedWrites(queue: PendingQueue, unaccepted: PendingRequest | undefined): void {
+  for (let pending = queue.head; pending !== undefined; pending = pending.next)
+    if (pending.isWrite && pending.startedAtMs === 0 && pending.reply === undefined)
+      pending.client.node.recordDrop('reset');
+  if (unaccepted?.isWrite === true) unaccepted.client.node.recordDrop('reset');
+}

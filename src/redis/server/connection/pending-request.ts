@@ -95,7 +95,6 @@ export class PendingRequest
   existingTimeline: RequestTimeline | undefined = undefined;
   /** Whether the command returned its reply without waiting for anything. */
   isImmediate = false;
-  /** The refused merges in which the request has run. */
   mergeCount = 0;
   order = 0;
   usedBytes = 0;

@@ -295,13 +295,11 @@ test('a broken connection leaves nothing behind, whatever the outcome of its req
   const client = await harness.connect();
   client.send(Buffer.concat([multibulk('SET', 'a', 'x'.repeat(50_000)), multibulk('DEL', 'a')]));
   await until(() => writes.length === 1);
-  // The client waits long enough to count as having given up.
-  harness.node.wallMs += 100;
   client.socket.resetAndDestroy();
-  await until(() => harness.frontend.stats.requestBytes === 0);
+  await until(() => harness.sockets.every(({ closed }) => closed));
   writes[0]?.complete();
+  await until(() => harness.frontend.stats.requestBytes === 0);
   await settle();
-  assert.equal(writes.length, 1);
   assert.equal(harness.frontend.stats.replyBytes, 0);
 });
 

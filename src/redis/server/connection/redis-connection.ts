@@ -19,11 +19,11 @@ import { Reservation } from '../../../serving/memory/reservation.ts';
 import { logLongPipeline, logSlowReader } from '../../../serving/sockets/slow-readers.ts';
 import { ConnectionMemory } from './connection-memory.ts';
 import { HeldInput } from './held-input.ts';
-import { OrphanedRequests } from './orphaned-requests.ts';
+import { OrphanedRequests, recordUnstartedWrites } from './orphaned-requests.ts';
 import { PendingQueue, QueueReplyOrder } from './pending-queue.ts';
 import { DepartureTimer } from '../../../serving/operations/departure-timer.ts';
 import { acceptWaitMsOf } from '../../../serving/operations/listen-backlog.ts';
-import type { ClientSocket } from './client-socket.ts';
+import { releaseWhenSent, writeChunks, type ClientSocket } from './client-socket.ts';
 import { answerUnfinished, drainRefusal, drainUnblockedReply, dropSubscriptions } from './drain-replies.ts';
 import { stages, type RedisConnectionContext } from './connection-state.ts';
 import {
@@ -80,12 +80,12 @@ export class RedisConnection implements Requester {
   /** Whether new input has to wait, in the socket or as held input, and whether it had to since the connection was last idle. */
   #isThrottled = false;
   #wasThrottled = false;
-  /** Whether input has had to wait for the parser since the connection was last idle. */
-  #hasParsedLate = false;
   /** The writes that have been accepted since the connection last had no request. A transaction counts once. */
   #writeCountSinceIdle = 0;
   /** Whether a cancelled request has got no reply. The client would take any later reply for that one. */
   #hasSkippedReply = false;
+  /** Whether the node has closed the socket. The requests that have not started are then dropped. */
+  #isCutOff = false;
   #isFlushScheduled = false;
   #isPumping = false;
   #stage: number = stages.open;
@@ -229,7 +229,9 @@ export class RedisConnection implements Requester {
 
   destroy(): void {
     if (this.#stage < stages.ending) this.#departure.onNodeClosed();
-    this.#socket.destroy();
+    this.#isCutOff = true;
+    if (this.#socket.closed) this.#close();
+    else this.#socket.destroy();
   }
 
   /** Called at the end of a tick in which requests have run. Sends the finished replies, and starts any requests that were waiting. */
@@ -259,10 +261,10 @@ export class RedisConnection implements Requester {
       // The request may outlive its reservation: the store keeps a batch of requests until the slowest has finished.
       head.reply = undefined;
     }
-    this.#write(encoder.take());
+    this.#context.stats.outputBytes += writeChunks(this.#socket, encoder.take());
     if (this.#socket.writableLength === 0) encoder.rewind();
     this.#isWriteBlocked = this.#socket.writableNeedDrain;
-    if (reservations !== undefined) this.#releaseWhenSent(reservations);
+    if (reservations !== undefined) releaseWhenSent(this.#socket, reservations);
     const { head } = this.#queue;
     const onHeadOfQueue = this.#isWriteBlocked ? undefined : head?.onHeadOfQueue;
     if (head !== undefined && onHeadOfQueue !== undefined) {
@@ -281,15 +283,6 @@ export class RedisConnection implements Requester {
     return isAlone || reply.isFromScript === true
       ? reply
       : { ...reply, text: reply.text.replace(/^TRYAGAIN /, 'BUSY ') };
-  }
-
-  #releaseWhenSent(reservations: readonly Reservation[]): void {
-    const release = (): void => {
-      for (const reservation of reservations) reservation.release();
-    };
-    // The callback of an empty write runs once all earlier writes have reached the kernel.
-    if (this.#socket.writableLength === 0 || !this.#socket.writable) release();
-    else this.#socket.write('', release);
   }
 
   reserve(pending: PendingRequest): Reservation {
@@ -317,7 +310,6 @@ export class RedisConnection implements Requester {
     if (Math.abs(nowMs - stats.rates.sampledAtMs) >= sampleIntervalMs) stats.rates.record(nowMs, stats);
     if (this.#needsInput && this.#queue.length === 0 && !this.#isLeaving) {
       this.#wasThrottled = false;
-      this.#hasParsedLate = false;
       if (!this.#hasPartialRequest) this.#writeCountSinceIdle = 0;
       this.#departure.onIdleInput(nowMs);
     } else this.#departure.onPipelinedInput();
@@ -328,7 +320,6 @@ export class RedisConnection implements Requester {
     else this.#parser.push(chunk);
     this.#needsInput = false;
     this.#pump();
-    this.#hasParsedLate ||= !this.#needsInput;
     if (!this.#needsInput) this.#measureBacklog();
     if (this.#isLeaving) this.#closeIfDone();
   }
@@ -340,18 +331,10 @@ export class RedisConnection implements Requester {
     this.#heldInput.hasEnded = this.#heldInput.bytes >= hiddenEndBytesMin && !this.session.waiter?.isBlocked;
     if (this.#heldInput.hasEnded) return;
     this.#advanceTo(stages.halfClosed);
-    this.#onClientLeft();
+    this.#departure.onClientLeft();
     // A client that half-closes may have stopped waiting for replies, so its queued and blocked requests may be cancelled.
     this.session.onDisconnect();
     if (this.#needsInput) this.stop();
-  }
-
-  #onClientLeft(): void {
-    const { queuedAtMs = 0, startedAtMs = 0 } = this.#queue.head ?? {};
-    const parsedAtMs = queuedAtMs || startedAtMs;
-    if (parsedAtMs > 0 && !this.#hasParsedLate)
-      this.#departure.onOldestRequest(this.session.server.monotonicNow() - parsedAtMs);
-    this.#departure.onClientLeft();
   }
 
   #onDrain(): void {
@@ -523,19 +506,6 @@ export class RedisConnection implements Requester {
     this.#context.flushScheduler.add(this);
   }
 
-  #write(chunks: readonly Buffer[]): void {
-    const [first] = chunks;
-    if (first === undefined || this.#socket.destroyed) return;
-    for (const chunk of chunks) this.#context.stats.outputBytes += chunk.length;
-    if (chunks.length === 1) {
-      this.#socket.write(first);
-      return;
-    }
-    this.#socket.cork();
-    for (const chunk of chunks) this.#socket.write(chunk);
-    this.#socket.uncork();
-  }
-
   /** Sends this error after the replies to all earlier requests, and then closes the connection. */
   #rejectAndClose(text: string): void {
     if (this.#stage >= stages.finishing) return;
@@ -681,26 +651,22 @@ export class RedisConnection implements Requester {
   #disconnect(reason: string): void {
     if (this.#stage === stages.closed) return;
     this.#context.observer.count(`redis.disconnected.${reason}`);
-    if (reason === 'socket_error') this.#onClientLeft();
-    else this.#departure.onNodeClosed();
+    if (reason !== 'socket_error') return this.destroy();
+    this.#departure.onClientLeft();
     this.#socket.destroy();
   }
 
-  /** Input that has not been parsed is lost too, but nobody knows how many writes it holds. */
-  #recordUnstartedWrites(): void {
-    const { node } = this.session;
-    for (let pending = this.#queue.head; pending !== undefined; pending = pending.next)
-      if (pending.isWrite && pending.startedAtMs === 0 && pending.reply === undefined)
-        node.recordDrop('reset');
-    if (this.#waitingRequest?.isWrite === true) node.recordDrop('reset');
-  }
-
-  /** The first reply to a client that has left at once provokes a reset. Its requests still run, as after a half-close. */
+  /**
+   * The first reply to a client that has closed without waiting provokes a reset. Its accepted requests still run, as after a half-close. So
+   * does the rest of its input, unless it has given up.
+   */
   #onSocketClosed(): void {
-    if (this.#stage >= stages.ending) return this.#close();
-    this.session.presence.whenGivenUp(() => this.#close());
-    if (this.#stage === stages.closed) return;
+    if (this.#stage >= stages.ending || this.#isCutOff || this.#socket.errored === null) return this.#close();
     this.#isWriteBlocked = false;
+    this.session.presence.whenGivenUp(() => {
+      if (this.#waitingRequest?.isWrite === true) this.session.node.recordDrop('reset');
+      this.stop();
+    });
     this.#onEnd();
     this.#scheduleFlush();
   }
@@ -712,7 +678,7 @@ export class RedisConnection implements Requester {
     this.#orphans = new OrphanedRequests(this.#queue, this.#context);
     for (const cancel of this.#timers ?? []) cancel();
     this.session.onDisconnect();
-    this.#recordUnstartedWrites();
+    recordUnstartedWrites(this.#queue, this.#waitingRequest);
     this.#waitingRequest = undefined;
     this.#runner.close();
     this.#heldInput.clear();

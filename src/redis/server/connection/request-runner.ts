@@ -4,6 +4,11 @@
  */
 
 import type { RequestExplanation } from '../../../core/latency/request-timeline.ts';
+import {
+  findDropCause,
+  unattendedWaitMsMax,
+  type DropCause,
+} from '../../../node/requests/admission/departed-clients.ts';
 import type { Tracing } from '../../../ports/tracing.ts';
 import { formatCall } from '../admin/monitors.ts';
 import { authorizeCall } from '../../engine/authorize-call.ts';
@@ -49,6 +54,8 @@ export class RequestRunner {
   /** Whether requests are being started. A request that finishes meanwhile must not start later ones ahead of them. */
   #isStarting = false;
   #isClosed = false;
+  /** Set once the next write must be dropped. */
+  #dropCause: DropCause | undefined;
 
   constructor(requester: Requester, context: RunnerContext) {
     this.#session = requester.session;
@@ -149,7 +156,25 @@ export class RequestRunner {
       endSpan(pending.span, reply, pending.command?.isBlocking === true ? undefined : this.#explain(pending));
     pending.span = undefined;
     this.#recordStats(pending, reply, replyBytes);
+    if (this.#session.isDisconnected) this.#detectAbandonedWait(pending);
     if (!this.#isClosed) this.#scheduler.finish(pending);
+  }
+
+  /** A client that has given up on a slow request may since have repeated the writes behind it, and written newer values. */
+  #detectAbandonedWait({ startedAtMs, command }: PendingRequest): void {
+    if (startedAtMs === 0 || command?.isBlocking === true) return;
+    if (this.#session.server.monotonicNow() - startedAtMs > unattendedWaitMsMax)
+      this.#dropCause ??= findDropCause(this.#session, 'pipeline');
+  }
+
+  /** Whether a request or a merge must not start, because it or an earlier write is dropped. */
+  #isDropped({ isWrite }: Pick<PendingRequest, 'isWrite'>): boolean {
+    const { presence, node } = this.#session;
+    if (this.#dropCause !== undefined && isWrite && !presence.hasDroppedWrite) {
+      presence.onDrop();
+      node.recordDrop(this.#dropCause);
+    }
+    return presence.hasDroppedWrite;
   }
 
   /** Drops the requests that have not started. Their client may already be sending newer writes on another connection. */
@@ -158,8 +183,7 @@ export class RequestRunner {
   }
 
   #start(pending: PendingRequest): void {
-    if (this.#session.presence.hasDroppedWrite)
-      return this.#requester.settle(pending, refuseAfterDrop(pending));
+    if (this.#isDropped(pending)) return this.#requester.settle(pending, refuseAfterDrop(pending));
     this.#recordStart(pending);
     this.run(pending);
   }
@@ -167,7 +191,7 @@ export class RequestRunner {
   /** Never rejects. */
   async #startMerge(merge: Merge<PendingRequest>): Promise<void> {
     const { members } = merge;
-    if (this.#session.presence.hasDroppedWrite) {
+    if (this.#isDropped({ isWrite: true })) {
       for (const member of members) this.#requester.settle(member, refuseAfterDrop(member));
       return;
     }
@@ -309,7 +333,6 @@ export class RequestRunner {
 function requeue(member: PendingRequest): void {
   member.queuedAtMs ||= member.startedAtMs;
   member.existingTimeline = undefined;
-  member.mergeCount++;
 }
 
 function isAllowedForSubscriber(command: Command | undefined): boolean {

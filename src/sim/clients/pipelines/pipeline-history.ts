@@ -72,6 +72,8 @@ export interface PipelineHistory {
   readonly unorderedPrefixes: readonly string[];
   /** Whether two small `SET`s of different keys may take effect in either order. */
   readonly maySwapSmallSets: boolean;
+  /** Whether the quorum is sloppy on more than N nodes, so that reads and `SET`s keep only the weaker order. */
+  readonly isSloppy: boolean;
 }
 
 export function describeRequest({

@@ -52,6 +52,7 @@ interface PipelineContext {
   /** The first prefix is given to some of each writer's own keys. The others may cover shared keys, but no lock. */
   readonly unorderedPrefixes: readonly string[];
   readonly maySwapSmallSets: boolean;
+  readonly isSloppy: boolean;
 }
 
 export class PipelineWorkload implements PipelineHistory {
@@ -59,6 +60,7 @@ export class PipelineWorkload implements PipelineHistory {
   readonly writeOrders = new Map<string, { readonly ids: number[]; readonly isComplete: boolean }>();
   readonly unorderedPrefixes: readonly string[];
   readonly maySwapSmallSets: boolean;
+  readonly isSloppy: boolean;
   readonly #context: PipelineContext;
   readonly #random: SimRandom;
   readonly #writers: (RandomPipelines | undefined)[] = [];
@@ -69,6 +71,7 @@ export class PipelineWorkload implements PipelineHistory {
   constructor(context: PipelineContext) {
     this.unorderedPrefixes = context.unorderedPrefixes;
     this.maySwapSmallSets = context.maySwapSmallSets;
+    this.isSloppy = context.isSloppy;
     this.#context = context;
     this.#random = context.world.random.fork('pipelines');
   }
