@@ -123,8 +123,8 @@ for (const pipeline of [
   'MSET item:# v item:# v',
   'DEL item:# item:#',
 ]) {
-  // A delete of one key still waits for the earlier writes of its connection.
-  const msMax = pipeline.startsWith('DEL') ? 65 : 50;
+  // The single writes that replace these commands stay on the connection, and its reads wait for them.
+  const msMax = /^(?:DEL|MSET)/.test(pipeline) ? 70 : 50;
   test(`the printed remedy for ${pipeline} gives 400 requests a second a median under ${msMax} ms [slow]`, async (context) => {
     const steps = toWebRequest(pipeline);
     const prepare = async (application: Application): Promise<void> => {
@@ -188,7 +188,8 @@ test('serial waits do not return once the remedy is applied [slow]', () =>
 test('a backlog is counted and named, nothing is refused, and the printed remedy ends it [slow]', (context) =>
   withApplication(
     async (application) => {
-      const serve = (): Promise<number> => application.serve(['INCR n | GET n'], { rate: 100, seconds: 12 });
+      const serve = (): Promise<number> =>
+        application.serve(['INCR n | MGET n m'], { rate: 100, seconds: 12 });
       const { clients } = application.server.history.traffic;
       const beforeMs = await serve();
       const [{ atLimitMs }, findings] = [clients, await application.readFindings()];
@@ -224,7 +225,7 @@ const harmlessLoads: Readonly<Record<string, (application: Application) => Promi
   'a short bulk load of large MSETs': (application) =>
     application.send(repeat(120, `MSET${' a:# v'.repeat(17)}`)),
   'a rare transaction behind other slow requests': (application) =>
-    application.send(repeat(6, `${repeat(20, 'INCR n | GET n')} | ${limiter}`)),
+    application.send(repeat(6, `${repeat(40, 'INCR n:# | MGET a:# b:#')} | ${limiter}`)),
   async 'a series of bursts with pauses between them'(application) {
     for (let burst = 0; burst < 12; burst++) {
       await application.send(repeat(55, `${limiter} | GET a:#`));

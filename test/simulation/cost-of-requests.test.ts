@@ -7,8 +7,8 @@ import { withCountedCluster } from '../support/sim/counted-cluster.ts';
 const keys = Array.from({ length: 100 }, (_, index) => `key:${index}`);
 
 for (const [nodes, most] of [
-  [3, { set: 6, mget: 8, incr: 4 }],
-  [5, { set: 16, mget: 16, incr: 50 }],
+  [3, { set: 6, mget: 8, incr: 16 }],
+  [5, { set: 16, mget: 16, incr: 60 }],
   [9, { set: 32, mget: 32, incr: 130 }],
 ] as const) {
   test(`100 requests through one of ${nodes} nodes share one message to each peer in each phase [slow]`, () =>

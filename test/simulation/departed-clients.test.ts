@@ -275,9 +275,10 @@ for (const [leavesAtMs, delayMs, expected] of [
         stage.slowDown(1, delayMs);
         socket.sendFromClient('INCR slow\r\nINCR k\r\n');
         await stage.world.sleep(leavesAtMs * 1_000);
-        stage.slowDown(1, 0);
         if (close === 'reset') socket.destroy(new Error('ECONNRESET'));
         else socket.closeFromClient();
+        await stage.world.sleep((delayMs - leavesAtMs) * 1_000);
+        stage.slowDown(1, 0);
         await stage.world.sleep(4 * second);
         assert.deepEqual([await stage.read('k'), stage.count('writes.dropped.pipeline')], expected);
       }));

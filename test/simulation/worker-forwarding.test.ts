@@ -235,7 +235,7 @@ test('a worker that has stalled does not forward the update of a client that has
   withPair('k', async ({ client, connect, other, world, count }) => {
     const staying = connect(other);
     other.scope?.pause();
-    await world.sleep(0.4 * second);
+    await world.sleep(1.2 * second);
     const replies = [client.call('INCRBY k 100'), staying.call('INCR k')];
     other.scope?.resume();
     await world.sleep(1_000);

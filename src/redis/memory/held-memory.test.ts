@@ -314,6 +314,7 @@ test('the limit is half of a small heap, and nearly three quarters of a large on
 test('the pages of keys that a script has listed count, and are released [slow]', (context) =>
   withClients(async (client) => {
     for (let index = 0; index < 300; index++) await client.call(`SET ${'k'.repeat(900)}${index} x`);
+    await client.call('SET mark 0');
     lowerLimit(context);
     for (const listing of [
       "'KEYS', string.rep('*', i)",

@@ -658,11 +658,12 @@ export class RedisConnection implements Requester {
 
   /**
    * The first reply to a client that has closed without waiting provokes a reset. Its accepted requests still run, as after a half-close. So
-   * does the rest of its input, unless it has given up.
+   * does the rest of its input, unless it has given up, or its pipeline was so long that input is held.
    */
   #onSocketClosed(): void {
     if (this.#stage >= stages.ending || this.#isCutOff || this.#socket.errored === null) return this.#close();
     this.#isWriteBlocked = false;
+    if (this.#heldInput.bytes > 0) this.stop();
     this.session.presence.whenGivenUp(() => {
       if (this.#waitingRequest?.isWrite === true) this.session.node.recordDrop('reset');
       this.stop();
