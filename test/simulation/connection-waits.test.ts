@@ -225,7 +225,7 @@ const harmlessLoads: Readonly<Record<string, (application: Application) => Promi
   'a short bulk load of large MSETs': (application) =>
     application.send(repeat(120, `MSET${' a:# v'.repeat(17)}`)),
   'a rare transaction behind other slow requests': (application) =>
-    application.send(repeat(6, `${repeat(40, 'INCR n:# | MGET a:# b:#')} | ${limiter}`)),
+    application.send(repeat(6, `${repeat(20, 'INCR n:# | MGET a:# b:#')} | ${limiter} | MGET a b`)),
   async 'a series of bursts with pauses between them'(application) {
     for (let burst = 0; burst < 12; burst++) {
       await application.send(repeat(55, `${limiter} | GET a:#`));
