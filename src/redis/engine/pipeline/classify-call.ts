@@ -35,18 +35,14 @@ export function classifyCall(session: Session, call: Call): CallOrder {
       : classifyCommand(session, call);
   const relaxed = session.server.unorderedPrefixes.length === 0 ? order : relaxOrder(session, call, order);
   const isSimple = isSimpleWrite(relaxed) || relaxed.kind === requestKinds.read;
-  if (!isSimple || !mayLiftOrder(session) || !isUnordered(session, extractKeys(command, call.args)[0]))
-    return relaxed;
+  if (!isSimple || !isUnordered(session, extractKeys(command, call.args)[0])) return relaxed;
   return { ...relaxed, kind: toUnorderedKind(relaxed.kind), isUnordered: true };
-}
-
-function mayLiftOrder({ server }: Session): boolean {
-  return server.transactions === 'batch' || server.unorderedPrefixes.length > 0;
 }
 
 /** Whether the settings exempt a read or a simple write of this key from waiting for writes to other keys. */
 export function isUnordered({ server }: Session, key: Uint8Array | undefined): boolean {
-  return server.transactions === 'batch' || (key !== undefined && isUnorderedKey(server, key));
+  if (server.transactions === 'batch') return true;
+  return server.unorderedPrefixes.length > 0 && key !== undefined && isUnorderedKey(server, key);
 }
 
 function toUnorderedKind(kind: RequestKind): RequestKind {

@@ -60,10 +60,11 @@ export class SessionMergePolicy implements SchedulingPolicy<PendingRequest> {
   classify(request: PendingRequest): void {
     const session = this.#session;
     const key = request.args[1];
+    const mayHaveSiblings = key !== undefined && session.node.siblings.keys.prefixes.length > 0;
     const isPlain = request.kind === plainWrite || request.kind === read;
     request.allowsMerges =
       allowsMerges(session) &&
-      !(key !== undefined && session.keepsSiblings(key)) &&
+      !(mayHaveSiblings && session.keepsSiblings(key)) &&
       !(isPlain && arePlainWritesMoreAvailable(session.node));
     if (request.kind !== plainWrite || !request.allowsMerges || request.isUnordered === true) return;
     if (request.requestBytes > smallWriteBytesMax || (request.queuedAtMs !== 0 && this.takesRound(request)))
