@@ -196,7 +196,7 @@ export const hungDiskMutations: readonly Mutation[] = [
     file: 'src/serving/operations/departure-timer.ts',
     find: ' && pauseAgeMs === 0',
     replace: '',
-    tests: ['test/simulation/departed-clients.test.ts'],
+    tests: ['src/serving/operations/departure-timer.test.ts'],
   },
   {
     name: 'departed-throttling-hides-the-wait',

@@ -9,9 +9,14 @@ const items = Array.from({ length: 400 }, (_, at) => String(at).padEnd(1_000, '.
 const large = 'v'.repeat(400_000);
 
 /** A node with a list, a hash, a set, a sorted set, a stream and strings of 400 kB each. */
-async function filled(context: TestContext, waitMsMax?: number) {
+async function filled(context: TestContext, waitMsMax?: number, unorderedPrefixes: readonly string[] = []) {
   const [replyBudget, argumentBudget] = [createBudget(4 << 20, waitMsMax), createBudget(4 << 20, waitMsMax)];
-  const harness = await startRedisHarness(context, { replyBudget, argumentBudget, groups: ['{}'] });
+  const harness = await startRedisHarness(context, {
+    replyBudget,
+    argumentBudget,
+    groups: ['{}'],
+    unorderedPrefixes,
+  });
   harness.node.treeThresholdBytes = 4_096;
   const client = await harness.connect();
   const commands = [
@@ -157,24 +162,26 @@ test('a long request without memory is refused at the deadline, and the connecti
   assert.equal(await next(client), 0);
 });
 
-test('reads that wait for memory between the members of a merge are answered, and so are members that need memory [slow]', async (context) => {
-  const { client, replyBudget } = await filled(context);
-  for (const [index, read] of ['GET text', 'GETRANGE text 0 -1'].entries()) {
-    const free = exhaust(replyBudget);
-    const pipeline = ['INCR n', 'RPUSH a x', 'RPUSH b x', read, 'RPUSH c x', 'GETEX text', 'RPUSH d x'];
-    client.send(Buffer.concat(pipeline.map((request) => multibulk(...request.split(' ')))));
-    await until(() => replyBudget.waiterCount === 1);
-    free();
-    const count = index + 1;
-    assert.deepEqual((await client.replies(7)).map(parseReply), [
-      count,
-      count,
-      count,
-      large,
-      count,
-      large,
-      count,
-    ]);
-  }
-  await until(() => replyBudget.reservedBytes === 0);
-});
+// An unordered read runs before the merge, and any other after it.
+for (const order of ['ordered', 'unordered'])
+  test(`${order} reads that wait for memory between the members of a merge are answered, and so are members that need memory [slow]`, async (context) => {
+    const { client, replyBudget } = await filled(context, undefined, order === 'ordered' ? [] : ['text']);
+    for (const [index, read] of ['GET text', 'GETRANGE text 0 -1'].entries()) {
+      const free = exhaust(replyBudget);
+      const pipeline = ['INCR n', 'RPUSH a x', 'RPUSH b x', read, 'RPUSH c x', 'GETEX text', 'RPUSH d x'];
+      client.send(Buffer.concat(pipeline.map((request) => multibulk(...request.split(' ')))));
+      await until(() => replyBudget.waiterCount === 1);
+      free();
+      const count = index + 1;
+      assert.deepEqual((await client.replies(7)).map(parseReply), [
+        count,
+        count,
+        count,
+        large,
+        count,
+        large,
+        count,
+      ]);
+    }
+    await until(() => replyBudget.reservedBytes === 0);
+  });

@@ -134,6 +134,7 @@ async function runScenario({ world, plan, openStore }: ScenarioRun): Promise<Sce
     }
     storeErrors.isEnabled = false;
     await workload.sendRewrites();
+    await workload.sendRaces();
     clientViolations.push(...(await runWatchRaces(world, cluster, redis)));
     clientViolations.push(...(await runLoaders(world, cluster, redis)));
   };

@@ -40,6 +40,7 @@ const pipelinesPerBurst = 2;
 const observerCount = 2;
 const observationsPerBurstMax = 10;
 const rewriteCount = 8;
+const raceCount = 12;
 /** About the time that a write takes to reach all replicas. */
 const pollDelayMicrosMax = 1_000;
 const pauseMicrosMax = 3_000;
@@ -133,6 +134,35 @@ export class PipelineWorkload implements PipelineHistory {
       await Promise.all([writer.drained, ...readers.map(poll)]);
     }
     for (const { client } of [writer, ...readers]) client.close();
+  }
+
+  /**
+   * Lets two clients each write a key of its own, perhaps append to a common log, and read the other's key, in one pipeline (Dekker's
+   * algorithm). If either command overtakes the write, both clients can miss each other.
+   */
+  async sendRaces(): Promise<void> {
+    const connections = [this.#connect(), this.#connect()].filter((connection) => connection !== undefined);
+    const random = this.#random;
+    for (let round = 0; round < raceCount; round++) {
+      const keys = connections.map(({ name }): WorkloadKey => ({
+        database: 0,
+        name: `${name}:race${round}`,
+        type: random.pick(['string', 'hash'] as const),
+      }));
+      const hasLog = random.below(2) === 0;
+      for (const key of [...keys, protectedKey]) this.#keys.set(key.name, key);
+      await Promise.all(
+        connections.map(async (connection, index) => {
+          await this.#pause(pollDelayMicrosMax);
+          const written = keys.slice(index, index + 1).concat(hasLog ? [protectedKey] : []);
+          for (const key of written)
+            connection.sendCommand(drawWrite(key, formatValue(connection.nextId), random));
+          for (const key of keys.toSpliced(index, 1)) connection.sendCommand(createRead(key));
+          await connection.drained;
+        }),
+      );
+    }
+    for (const { client } of connections) client.close();
   }
 
   /** Reads every key that was used. Call it once the cluster is quiescent. Resolves to the errors. */
