@@ -107,8 +107,8 @@ export const wideCommandMutations: readonly Mutation[] = [
     name: 'ballot-follows-a-slow-function',
     guarantee: 'without a prepare phase, the ballot is taken after the update function',
     file: 'src/node/consensus/decide.ts',
-    find: 'if (dot !== undefined) this.#context = { ...this.#context, dot };',
-    replace: '',
+    find: 'this.#context.renewBallot?.()',
+    replace: 'undefined',
     tests: wide,
   },
   {
