@@ -183,7 +183,7 @@ export const clientLimits = {
   pipelineWavesMax: 3,
   /** Maximum number of records in a merge of pipelined requests. A full pipeline of two-key scripts has this many. */
   mergeRecordsMax: 256,
-  /** Maximum total size of the pipelined requests that are merged into one transaction. */
+  /** Maximum total size of the pipelined requests that are merged into one transaction, and of the values that they replace. */
   mergeBytesMax: 1024 * 1024,
   /** Other clients wait while a merge holds contended records. After this much CPU time it is refused, and its members run singly. */
   competingMergeCpuMsMax: 100,

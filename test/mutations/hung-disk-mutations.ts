@@ -233,10 +233,10 @@ export const hungDiskMutations: readonly Mutation[] = [
   },
   {
     name: 'departed-behind-slow-request',
-    guarantee: 'a client that has given up on a slow command loses the writes behind it',
+    guarantee: 'a client that has given up loses the writes that have waited over a second in its pipeline',
     file: 'src/redis/server/connection/request-runner.ts',
-    find: 'if (this.#session.isDisconnected) this.#detectAbandonedWait(pending);',
-    replace: '',
+    find: " isDelayed ? 'pipeline' : undefined",
+    replace: 'undefined',
     tests: ['test/simulation/departed-clients.test.ts'],
   },
   {

@@ -284,6 +284,19 @@ for (const [leavesAtMs, delayMs, expected] of [
       }));
 }
 
+test('a client that has given up loses the write behind a long chain of short commands [slow]', (context) =>
+  withStage(context, false, async (stage) => {
+    const { socket } = stage.connect('redis');
+    await stage.node(1).put({ key: bytes('awake'), value: bytes('') });
+    stage.slowDown(1, 100);
+    socket.sendFromClient(`${'INCR n\r\nPUBLISH news 1\r\n'.repeat(20)}GETSET k old\r\n`);
+    await stage.world.sleep(second / 4);
+    socket.closeFromClient();
+    await stage.node(3).put({ key: bytes('k'), value: bytes('new') });
+    await stage.world.sleep(8 * second);
+    assert.deepEqual([await stage.read('k'), stage.count('writes.dropped.pipeline')], ['new', 1]);
+  }));
+
 for (const [pauseMs, expected] of [
   [0, '1 1 1 1'],
   [400, '1 1 1 1'],

@@ -55,6 +55,18 @@ test('a key that is only read stays out of consensus, even between scripts', () 
     );
   }));
 
+test('SETs do not merge if their transaction would have to load large old values [slow]', () =>
+  withCluster(3, async (counted) => {
+    const client = counted.connect();
+    for (let index = 0; index < 4; index++) await client.call(`SET a${index} ${'x'.repeat(600_000)}`);
+    await send(client, `SET a$ ${large}`, 4);
+    const node = counted.cluster.nodes[0]?.api;
+    assert.deepEqual(
+      ['a1', 'a2', 'a3'].filter((key) => node?.isUnderConsensus(bytes(key))),
+      [],
+    );
+  }));
+
 test('a read sees the undeclared writes of the earlier scripts, and of no later one', () =>
   withCluster(3, async (counted) => {
     let replies: unknown[] = [];

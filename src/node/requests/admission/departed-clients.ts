@@ -111,7 +111,7 @@ const dropReasons = {
   overload: 'it was queued while this node was overloaded or starting',
   'large-writes': "it was queued behind other clients' large writes",
   replicas: "the key's replicas were slow to report its timestamp",
-  pipeline: 'an earlier command of the connection took over a second',
+  pipeline: 'it had waited over a second behind earlier commands of the connection',
   pause: 'this process had paused',
   disk: 'the disk had stalled',
   'earlier-drop': 'an earlier write of the connection was dropped',

@@ -23,7 +23,7 @@ import { isKeyRead, requestKinds } from './order-rules.ts';
 import type { SchedulingPolicy } from './scheduler.ts';
 import type { MergeCandidate } from './select-merge.ts';
 
-const { read, plainWrite, blindUpdate } = requestKinds;
+const { read, plainWrite, blindUpdate, deletion } = requestKinds;
 /** A larger `SET` gets a message of its own, which a later small one can overtake. */
 const smallWriteBytesMax = replicaLimits.batchedCallBytesMax;
 
@@ -43,8 +43,14 @@ export class SessionMergePolicy implements SchedulingPolicy<PendingRequest> {
     if (keys.some((key) => session.keepsSiblings(key))) return undefined;
     return {
       records: keys.map((key) => toBinaryText(session.toRecordKey(key))),
-      bytes: request.requestBytes,
+      bytes: request.requestBytes + this.#measureReplacedBytes(request, keys),
     };
+  }
+
+  /** A transaction loads and keeps the value that a `SET` or a delete replaces unseen on its own. Only a replica knows its size. */
+  #measureReplacedBytes({ kind }: PendingRequest, [key]: readonly Buffer[]): number {
+    if (key === undefined || (kind !== plainWrite && kind !== blindUpdate && kind !== deletion)) return 0;
+    return this.#session.node.localRecordBytes(this.#session.toStoredKey(key)) ?? 0;
   }
 
   isContended(record: string): boolean {

@@ -4,11 +4,7 @@
  */
 
 import type { RequestExplanation } from '../../../core/latency/request-timeline.ts';
-import {
-  findDropCause,
-  unattendedWaitMsMax,
-  type DropCause,
-} from '../../../node/requests/admission/departed-clients.ts';
+import { findDropCause, unattendedWaitMsMax } from '../../../node/requests/admission/departed-clients.ts';
 import type { Tracing } from '../../../ports/tracing.ts';
 import { formatCall } from '../admin/monitors.ts';
 import { authorizeCall } from '../../engine/authorize-call.ts';
@@ -54,8 +50,6 @@ export class RequestRunner {
   /** Whether requests are being started. A request that finishes meanwhile must not start later ones ahead of them. */
   #isStarting = false;
   #isClosed = false;
-  /** Set once the next write must be dropped. */
-  #dropCause: DropCause | undefined;
 
   constructor(requester: Requester, context: RunnerContext) {
     this.#session = requester.session;
@@ -156,25 +150,23 @@ export class RequestRunner {
       endSpan(pending.span, reply, pending.command?.isBlocking === true ? undefined : this.#explain(pending));
     pending.span = undefined;
     this.#recordStats(pending, reply, replyBytes);
-    if (this.#session.isDisconnected) this.#detectAbandonedWait(pending);
     if (!this.#isClosed) this.#scheduler.finish(pending);
   }
 
-  /** A client that has given up on a slow request may since have repeated the writes behind it, and written newer values. */
-  #detectAbandonedWait({ startedAtMs, command }: PendingRequest): void {
-    if (startedAtMs === 0 || command?.isBlocking === true) return;
-    if (this.#session.server.monotonicNow() - startedAtMs > unattendedWaitMsMax)
-      this.#dropCause ??= findDropCause(this.#session, 'pipeline');
-  }
-
-  /** Whether a request or a merge must not start, because it or an earlier write is dropped. */
-  #isDropped({ isWrite }: Pick<PendingRequest, 'isWrite'>): boolean {
-    const { presence, node } = this.#session;
-    if (this.#dropCause !== undefined && isWrite && !presence.hasDroppedWrite) {
-      presence.onDrop();
-      node.recordDrop(this.#dropCause);
-    }
-    return presence.hasDroppedWrite;
+  /**
+   * Whether a request, or the merge that it begins, must not start. A client that has given up on a delayed write may since have written a
+   * newer value.
+   */
+  #isDropped({ isWrite, queuedAtMs }: PendingRequest): boolean {
+    const { presence, node, server, isDisconnected } = this.#session;
+    if (presence.hasDroppedWrite || !isDisconnected || !isWrite || queuedAtMs === 0)
+      return presence.hasDroppedWrite;
+    const isDelayed = server.monotonicNow() - queuedAtMs > unattendedWaitMsMax;
+    const cause = findDropCause(this.#session, isDelayed ? 'pipeline' : undefined);
+    if (cause === undefined) return false;
+    presence.onDrop();
+    node.recordDrop(cause);
+    return true;
   }
 
   /** Drops the requests that have not started. Their client may already be sending newer writes on another connection. */
@@ -191,7 +183,7 @@ export class RequestRunner {
   /** Never rejects. */
   async #startMerge(merge: Merge<PendingRequest>): Promise<void> {
     const { members } = merge;
-    if (this.#isDropped({ isWrite: true })) {
+    if (members.slice(0, 1).some((first) => this.#isDropped(first))) {
       for (const member of members) this.#requester.settle(member, refuseAfterDrop(member));
       return;
     }
