@@ -45,6 +45,8 @@ export class RequestRunner {
   #serialWaits: SerialWaitMeter | undefined;
   /** When the latest blocking command finished. The wait behind such a command is intended, and does not make a request slow. */
   #unblockedAtMs = 0;
+  /** When the latest barrier finished. The wait behind one is no delay: a flush decides by itself what becomes of the later commands. */
+  #barrierEndedAtMs = 0;
   /** When the latest request finished that was slow only because it had waited for its start. */
   #slowWaitEndedAtMs = 0;
   /** Whether requests are being started. A request that finishes meanwhile must not start later ones ahead of them. */
@@ -161,7 +163,8 @@ export class RequestRunner {
     const { presence, node, server, isDisconnected } = this.#session;
     if (presence.hasDroppedWrite || !isDisconnected || !isWrite || queuedAtMs === 0)
       return presence.hasDroppedWrite;
-    const isDelayed = server.monotonicNow() - queuedAtMs > unattendedWaitMsMax;
+    const isDelayed =
+      server.monotonicNow() - Math.max(queuedAtMs, this.#barrierEndedAtMs) > unattendedWaitMsMax;
     const cause = findDropCause(this.#session, isDelayed ? 'pipeline' : undefined);
     if (cause === undefined) return false;
     presence.onDrop();
@@ -280,6 +283,7 @@ export class RequestRunner {
     const nowMs = this.#session.server.monotonicNow();
     const isBlocking = command?.isBlocking === true;
     if (isBlocking) this.#unblockedAtMs = nowMs;
+    if (kind === requestKinds.barrier) this.#barrierEndedAtMs = nowMs;
     if (pending.queuedAtMs !== 0) {
       this.#serialWaits ??= new SerialWaitMeter(this.#session);
       this.#serialWaits.record(pending, this.#measureQueuedMs(pending), nowMs);
