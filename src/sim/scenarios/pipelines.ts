@@ -170,5 +170,7 @@ export async function startCluster({ cluster }: ScenarioContext): Promise<boolea
         api.members.settings.wholeGroups.includes('{}') &&
         store?.status().lossReason === false,
     );
-  return await retryWithoutLoss(cluster, () => cluster.waitUntil(isReady, startTimeoutMicros));
+  // The passes that enable a key group take hundreds of round trips, which matters between distant nodes.
+  const timeoutMicros = startTimeoutMicros + 2_000 * cluster.network.conditions.delayMicrosMin;
+  return await retryWithoutLoss(cluster, () => cluster.waitUntil(isReady, timeoutMicros));
 }
