@@ -154,8 +154,8 @@ export const migrationMutations: readonly Mutation[] = [
     name: 'migration-rollback-keeps-other-keys',
     guarantee: 'a scoped rollback deletes no key outside its scope',
     file: 'src/tools/redis-migration/export-scope.ts',
-    find: 'if (numbers === undefined) return',
-    replace: 'if (numbers !== undefined) return',
+    find: 'if (scope.isWhole) return',
+    replace: 'if (!scope.isWhole) return',
     tests: ['test/e2e/follow-scope.test.ts'],
   },
   {

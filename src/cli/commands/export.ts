@@ -15,11 +15,7 @@ import { formatLine } from '../../tools/json-line.ts';
 import { throwIfUnfinished, runLongTask, type LongTask } from '../../tools/long-task.ts';
 import { RetryingClient } from '../../tools/retrying-client.ts';
 import { CommandWriter } from '../../tools/redis-migration/command-writer.ts';
-import {
-  encodeEmptying,
-  findCommonPrefix,
-  toServerStoredKey,
-} from '../../tools/redis-migration/export-scope.ts';
+import { encodeEmptying } from '../../tools/redis-migration/export-scope.ts';
 import { KeyScope, type ScopeOptions } from '../../tools/redis-migration/key-scope.ts';
 import { followerStatePrefix } from '../../tools/redis-migration/store-keys.ts';
 import { withScopeOptions } from '../options/scope-options.ts';
@@ -74,26 +70,8 @@ async function exportAll(name: string | undefined, options: ExportOptions): Prom
   await runLongTask((task) => runExport(task, file, options));
 }
 
-/** The keys to export. `rename` gives a stored key's name in the export, or undefined to leave the key out. */
-function selectKeys(options: ExportOptions): {
-  readonly prefix: string;
-  readonly rename: (key: Uint8Array) => Uint8Array | undefined;
-} {
-  const { db, prefix: prefixes = [''], replace } = options;
-  if (db !== undefined || replace === true) {
-    const scope = KeyScope.parse(options);
-    return { prefix: findCommonPrefix(scope), rename: (key) => toServerStoredKey(key, scope) };
-  }
-  // Without a database, a prefix applies to stored keys, so it may also be that of a database, such as `@db1/`.
-  const starts = prefixes.map((text) => Buffer.from(text));
-  return {
-    prefix: prefixes.length === 1 ? prefixes.join('') : '',
-    rename: (key) => (starts.some((start) => start.equals(key.subarray(0, start.length))) ? key : undefined),
-  };
-}
-
 async function runExport(task: LongTask, file: string | undefined, options: ExportOptions): Promise<void> {
-  const { prefix, rename } = selectKeys(options);
+  const scope = KeyScope.parse(options);
   const address = await chooseTarget(options);
   using client = new RetryingClient(address);
   const { from } = options;
@@ -110,21 +88,22 @@ async function runExport(task: LongTask, file: string | undefined, options: Expo
   };
   let unfinishedCount = 0;
   const write = async (storedPart: ExportedPart): Promise<void> => {
-    const part = { ...storedPart, key: rename(storedPart.key) ?? storedPart.key };
+    const part = { ...storedPart, key: scope.toServerStoredKey(storedPart.key) ?? storedPart.key };
     const text = options.format === 'resp' ? respWriter.encode(part) : formatLine(part);
     unfinishedCount += Number((part.firstIndex ?? 0) === 0) - Number(part.isLast);
     await writeText(text, { isWhole: unfinishedCount === 0 });
   };
   if (options.replace === true && from === undefined)
-    await writeText(encodeEmptying(KeyScope.parse(options)), { isWhole: true });
+    await writeText(encodeEmptying(scope), { isWhole: true });
   let failedCount = 0;
   const onRefused = (key: Uint8Array, reason: string): void => {
     failedCount++;
     printDiagnostic(`${JSON.stringify(toPropertyName(key))}: ${reason}`);
   };
   const selects = (key: Uint8Array): boolean =>
-    rename(key) !== undefined && !startsWith(keyBytes(key), followerStatePrefix);
+    scope.toServerStoredKey(key) !== undefined && !startsWith(keyBytes(key), followerStatePrefix);
   const redisServer = { address, login: getCredentials() };
+  const prefix = scope.commonStoredPrefix;
   const result = await exportKeys({ client, redisServer, task, prefix, selects, from, onRefused, write });
   // Stop silently if a downstream program such as `head` has closed the pipe.
   if (!isStdoutOpen()) return;

@@ -134,9 +134,39 @@ test('the hint names what else --overwrite replaces, and a selection spares it [
   assert.deepEqual([selected.code, records.get('meter'), records.has('cart/absent')], [1, meter, false]);
 });
 
+test('a merge keeps to its databases, including database 0 [slow]', async (t) => {
+  const folder = await temporaryFolder(t);
+  const source = await startStoredNode(t, { id: 'n1', folder });
+  for (const key of ['a', 'b', '@db3/a', '@db3/b'])
+    await source.store.merge(createRecord({ key, ...backedUp }));
+  const { backup } = await backUpNodes(folder, [source]);
+  const { port, node } = await startHarness(t);
+  for (const [scope, expected, message] of [
+    ['--db 0', 'a b', /missing nodes\.\n$/],
+    ['--db 0:3', '@db3/a @db3/b', /missing nodes\.\n$/],
+    ['--db 3 --key a', '@db3/a', /missing nodes\.\n$/],
+    ['--db 3 --prefix b', '@db3/b', /missing nodes\.\n$/],
+    ['--prefix a --prefix @db3/b', '@db3/b a', /missing nodes\.\n$/],
+    ['--db 0 --key @db3/a', '', /no value for --key "@db3\/a"\.$/m],
+    ['--db 0 --db 3:4', 'a b', /no value for --db 4\.$/m],
+  ] as const) {
+    node.records.clear();
+    const words = `--merge --overwrite --partial --addr 127.0.0.1:${port} ${scope}`.split(' ');
+    const { stderr } = await runCommand(['restore', backup, ...words]);
+    assert.equal([...node.records.keys()].toSorted().join(' '), expected, scope);
+    assert.match(stderr, message);
+  }
+});
+
 test('a selection or dry run requires --merge, and an empty prefix is refused [slow]', async (t) => {
   const { restore } = await setUp(t);
-  for (const words of [['--dry-run'], ['--key', 'a'], ['--prefix', 'a'], ['--merge', '--prefix', '']]) {
+  for (const words of [
+    ['--dry-run'],
+    ['--key', 'a'],
+    ['--prefix', 'a'],
+    ['--db', '0'],
+    ['--merge', '--prefix', ''],
+  ]) {
     const { code, stderr } = await restore(...words);
     assert.match(stderr, /require --merge|must not be empty/);
     assert.equal(code, 2);

@@ -28,12 +28,14 @@ import { throwIfUnfinished, runLongTask, type LongTask } from '../../tools/long-
 import { KeyList } from '../../tools/backup/key-list.ts';
 import { KeySelection } from '../../tools/backup/key-selection.ts';
 import { mergeBackup, type MergeBackupResult } from '../../tools/backup/merge-backup.ts';
+import { KeyScope, type ScopeOptions } from '../../tools/redis-migration/key-scope.ts';
 import { RetryingClient } from '../../tools/retrying-client.ts';
 import { restoreFolders, type RestoreTarget } from '../../tools/backup/restore-folders.ts';
 import { chooseTarget, clientCommand, type ClientOptions } from '../options/client-command.ts';
 import { parseInteger, withExamples, withPrivateFiles } from '../options/command-options.ts';
+import { withScopeOptions } from '../options/scope-options.ts';
 
-interface RestoreOptions extends ClientOptions {
+interface RestoreOptions extends ClientOptions, ScopeOptions {
   readonly dataDir: string;
   readonly to?: string;
   readonly wholeCluster?: boolean;
@@ -41,7 +43,6 @@ interface RestoreOptions extends ClientOptions {
   readonly merge?: boolean;
   readonly overwrite?: boolean;
   readonly key?: readonly string[];
-  readonly prefix?: readonly string[];
   readonly keysFrom?: string;
   readonly dryRun?: boolean;
   readonly json?: boolean;
@@ -50,7 +51,7 @@ interface RestoreOptions extends ClientOptions {
 }
 
 export const restoreCommand = withExamples(
-  withPrivateFiles(clientCommand('restore'))
+  withScopeOptions(withPrivateFiles(clientCommand('restore')))
     .description('restore a backup into the data directories of stopped nodes, or into a running cluster')
     .argument('<folder>', 'the backup')
     .argument('[ids...]', 'only these stopped nodes')
@@ -76,8 +77,11 @@ export const restoreCommand = withExamples(
       '--overwrite',
       'with --merge: also overwrite newer values, and restore keys that were deleted after the backup',
     )
-    .option('--key <key>', 'with --merge: only this key; can be repeated', collectSelector)
-    .option('--prefix <text>', 'with --merge: only keys with this prefix; can be repeated', collectSelector)
+    .option(
+      '--key <key>',
+      'with --merge: only this key, in database 0 or those of --db; repeatable',
+      collectKey,
+    )
     .option(
       '--keys-from <file>',
       'with --merge: replace the keys in these lines of an export, unless they have changed since',
@@ -102,12 +106,12 @@ export const restoreCommand = withExamples(
     ['restore /backups/monday n2 --to /var/lib/mini-dynamo --whole-cluster', 'on each machine'],
     ['restore /backups/monday --merge --addr 10.0.0.7:9001', 'a running cluster'],
     ['restore /backups/monday --merge --overwrite --key cart/7 --dry-run', 'preview the recovery of one key'],
+    ['restore /backups/monday --merge --overwrite --db 0', 'only database 0'],
     ['restore /backups/monday --merge --keys-from damaged.jsonl', 'undo a bad deploy'],
   ],
 );
 
-/** An empty prefix, as from an unset shell variable, would select all keys. */
-function collectSelector(text: string, previous: readonly string[] = []): readonly string[] {
+function collectKey(text: string, previous: readonly string[] = []): readonly string[] {
   if (text === '') throw new InvalidArgumentError('It must not be empty.');
   return [...previous, text];
 }
@@ -120,14 +124,12 @@ function parseListPath(path: string, previous: string | undefined): string {
 
 async function restore(path: string, ids: readonly string[], options: RestoreOptions): Promise<void> {
   const isMerge = options.merge === true;
-  if (!isMerge && (options.key ?? options.prefix ?? options.dryRun) !== undefined)
-    throw new UsageFailure('--key, --prefix and --dry-run require --merge.');
-  if (
-    options.keysFrom !== undefined &&
-    (!isMerge || (options.key ?? options.prefix ?? options.overwrite) !== undefined)
-  )
+  const hasSelection = (options.db ?? options.prefix ?? options.key) !== undefined;
+  if (!isMerge && (hasSelection || options.dryRun === true))
+    throw new UsageFailure('--db, --prefix, --key and --dry-run require --merge.');
+  if (options.keysFrom !== undefined && (!isMerge || hasSelection || options.overwrite === true))
     throw new UsageFailure(
-      '--keys-from requires --merge, and cannot be combined with --key, --prefix or --overwrite.',
+      '--keys-from requires --merge, and cannot be combined with --db, --prefix, --key or --overwrite.',
     );
   const folder = resolve(path);
   const manifest = await readManifest(folder);
@@ -193,8 +195,9 @@ async function merge(
   throw new CommandFailure(`The backup has no value for ${unmatched.join(', ')}.${hint}`);
 }
 
-async function readSelection({ key, prefix, keysFrom }: RestoreOptions): Promise<KeySelection | KeyList> {
-  if (keysFrom === undefined) return new KeySelection({ keys: key, prefixes: prefix });
+async function readSelection(options: RestoreOptions): Promise<KeySelection | KeyList> {
+  const { key: keys, keysFrom } = options;
+  if (keysFrom === undefined) return new KeySelection({ keys, scope: KeyScope.parse(options) });
   return await (keysFrom === '-'
     ? KeyList.read(process.stdin, 'Standard input')
     : KeyList.read(createReadStream(keysFrom), keysFrom));

@@ -1,4 +1,4 @@
-/** The options by which `follow` and `export` select the keys of one application (key-scope.ts). */
+/** The options by which `follow`, `export`, `import` and `restore` select the keys of one application (key-scope.ts). */
 
 import type { Command } from 'commander';
 
@@ -12,7 +12,7 @@ export function withScopeOptions(command: Command): Command {
     )
     .option(
       '--prefix <text>',
-      'only keys with this prefix, in database 0 or those of --db; repeatable',
+      'only keys with this prefix, in database 0 or those of --db; @db1/cart is in database 1; repeatable',
       collect,
     );
 }

@@ -8,7 +8,7 @@ import { programLimits } from '../../program/program-limits.ts';
 import { splitJsonEntries } from '../json-entries.ts';
 import { parseKeyAndVersion } from '../json-line.ts';
 import { readLines, type Chunks } from '../line-reader.ts';
-import { splitDatabase } from './key-selection.ts';
+import { splitStoredKey } from '../redis-migration/key-scope.ts';
 
 export interface KeyListEntry {
   readonly key: Uint8Array;
@@ -59,8 +59,9 @@ export class KeyList {
 
   /** Notes whether the list names this key of the backup without its database. */
   noteDatabase(key: Uint8Array): void {
-    const split = splitDatabase(key);
-    const entry = split && this.#entries.get(toPropertyName(split.name));
+    const split = splitStoredKey(key);
+    if (split === undefined || split.database === 0) return;
+    const entry = this.#entries.get(toPropertyName(split.key));
     if (entry?.versions.length === 0) entry.suggestion = toPropertyName(key);
   }
 

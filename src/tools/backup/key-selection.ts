@@ -1,37 +1,41 @@
-/** The keys of a backup that a merge is limited to. It remembers which of its keys and prefixes the backup has. */
+/** The keys of a backup that a merge is limited to: a scope (key-scope.ts), and single keys. It remembers which of its options the backup has keys for. */
 
-import { databasePrefixLength } from '../../core/groups/named-groups.ts';
-import { keyBytes, startsWith } from '../../core/record/key-bytes.ts';
+import { databases, toStoredKey } from '../../redis/command/database.ts';
 import { toPropertyName } from '../../values/json-key.ts';
 import { parseListedKey } from '../listed-key.ts';
+import { KeyScope, splitStoredKey } from '../redis-migration/key-scope.ts';
 
 interface Selector {
+  readonly option: 'db' | 'prefix' | 'key';
   readonly text: string;
-  /** What the text can mean: `base64:logo` is both the name of one key and the listed form of another. */
-  readonly meanings: readonly Buffer[];
-  readonly kind: 'key' | 'prefix';
+  readonly matches: (storedKey: Uint8Array) => boolean;
 }
 
 export class KeySelection {
   readonly #selectors: readonly Selector[];
+  readonly #hasDatabaseOption: boolean;
   readonly #found = new Set<Selector>();
   /** The texts with which a selector would match in other databases. */
   readonly #suggestions = new Map<Selector, Set<string>>();
 
-  /** Without keys and prefixes, all keys are selected. */
+  /** Like prefixes, `keys` are names in the databases of `--db`, and narrow those. Without keys and a scope, all keys are selected. */
   constructor({
     keys = [],
-    prefixes = [],
-  }: {
-    readonly keys?: readonly string[] | undefined;
-    readonly prefixes?: readonly string[] | undefined;
-  } = {}) {
-    this.#selectors = [
-      ...keys.map(
-        (text) => ({ text, meanings: [Buffer.from(text), parseListedKey(text)], kind: 'key' }) as const,
-      ),
-      ...prefixes.map((text) => ({ text, meanings: [Buffer.from(text)], kind: 'prefix' }) as const),
+    scope = KeyScope.whole,
+  }: { readonly keys?: readonly string[] | undefined; readonly scope?: KeyScope } = {}) {
+    const { db, prefix } = scope.options;
+    const databaseScope = KeyScope.parse({ db });
+    const selectors = [
+      ...keys.map((text) => selectKey(text, databaseScope)),
+      ...prefix.map((text) => selectScope('prefix', text, KeyScope.parse({ db, prefix: [text] }))),
     ];
+    const selectDatabase = (text: string): Selector =>
+      selectScope('db', text, KeyScope.parse({ db: [text] }));
+    this.#selectors =
+      selectors.length > 0
+        ? selectors
+        : [...(scope.databases?.values() ?? [])].map(String).map(selectDatabase);
+    this.#hasDatabaseOption = db.length > 0;
   }
 
   has(key: Uint8Array): boolean {
@@ -43,19 +47,23 @@ export class KeySelection {
     for (const selector of this.#match(key)) this.#found.add(selector);
   }
 
-  /** The keys and prefixes for which the backup has no value, as options of the command line. */
+  /** The options for which the backup has no value, as on the command line. */
   listUnmatched(): readonly string[] {
     return this.#selectors
       .filter((selector) => !this.#found.has(selector))
-      .map(({ kind, text }) => `--${kind} ${JSON.stringify(text)}`);
+      .map(({ option, text }) => `--${option} ${option === 'db' ? text : JSON.stringify(text)}`);
   }
 
   /** Notes the selectors that name this key of the backup without its database, as the application does. */
-  noteDatabase(key: Uint8Array): void {
-    const split = this.#found.size < this.#selectors.length ? splitDatabase(key) : undefined;
-    if (split === undefined) return;
-    for (const selector of this.#match(split.name)) {
-      const text = selector.kind === 'key' ? toPropertyName(key) : split.prefix + selector.text;
+  noteDatabase(storedKey: Uint8Array): void {
+    if (this.#hasDatabaseOption || this.#found.size === this.#selectors.length) return;
+    const split = splitStoredKey(storedKey);
+    if (split === undefined || split.database === 0) return;
+    for (const selector of this.#match(split.key)) {
+      const text =
+        selector.option === 'key'
+          ? toPropertyName(storedKey)
+          : String(databases[split.database]?.prefix) + selector.text;
       this.#suggestions.set(selector, (this.#suggestions.get(selector) ?? new Set<string>()).add(text));
     }
   }
@@ -64,22 +72,28 @@ export class KeySelection {
   listSuggestions(): readonly string[] {
     return [...this.#suggestions]
       .filter(([selector]) => !this.#found.has(selector))
-      .flatMap(([{ kind }, texts]) => Array.from(texts, (text) => `--${kind} ${JSON.stringify(text)}`))
+      .flatMap(([{ option }, texts]) => Array.from(texts, (text) => `--${option} ${JSON.stringify(text)}`))
       .toSorted();
   }
 
-  #match(key: Uint8Array): readonly Selector[] {
-    return this.#selectors.filter(({ kind, meanings }) =>
-      meanings.some((bytes) => (kind === 'key' ? bytes.equals(key) : startsWith(keyBytes(key), bytes))),
-    );
+  #match(storedKey: Uint8Array): readonly Selector[] {
+    return this.#selectors.filter(({ matches }) => matches(storedKey));
   }
 }
 
-/** Splits a key such as `@db2/cart` after its database prefix; undefined for a key of database 0. */
-export function splitDatabase(
-  key: Uint8Array,
-): { readonly prefix: string; readonly name: Uint8Array } | undefined {
-  const length = databasePrefixLength(keyBytes(key));
-  if (length === 0) return undefined;
-  return { prefix: String.fromCharCode(...key.subarray(0, length)), name: key.subarray(length) };
+function selectScope(option: Selector['option'], text: string, scope: KeyScope): Selector {
+  return { option, text, matches: (storedKey) => scope.hasStoredKey(storedKey) };
+}
+
+function selectKey(text: string, databaseScope: KeyScope): Selector {
+  // `base64:logo` is both the name of one key and the listed form of another.
+  const names = [Buffer.from(text), parseListedKey(text)];
+  const scopeDatabases = databases.filter(({ index }) =>
+    databaseScope.parts.some(({ database }) => database === index),
+  );
+  const storedKeys = [
+    ...names,
+    ...scopeDatabases.flatMap((database) => names.map((name) => toStoredKey(database, name))),
+  ].filter((storedKey) => databaseScope.hasStoredKey(storedKey));
+  return { option: 'key', text, matches: (storedKey) => storedKeys.some((other) => other.equals(storedKey)) };
 }

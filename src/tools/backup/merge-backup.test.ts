@@ -28,6 +28,7 @@ import { createCurrentValue, type KeyMutation } from '../../node/requests/api/up
 import { cacheFile } from '../../storage/caches/store-caches.ts';
 import { writeChecksummed } from '../../storage/node-files/checksummed-file.ts';
 import { LongTask } from '../long-task.ts';
+import { KeyScope } from '../redis-migration/key-scope.ts';
 import { KeySelection } from './key-selection.ts';
 import { mergeBackup } from './merge-backup.ts';
 import { RetryingClient } from '../retrying-client.ts';
@@ -252,7 +253,10 @@ test('the keys of a key group are written one by one, and keys that migrated int
     firstPartition: 0,
     overwrite: false,
   };
-  const selection = new KeySelection({ keys: ['{shop}1', '{shop}deleted'], prefixes: ['{shop}299'] });
+  const selection = new KeySelection({
+    keys: ['{shop}1', '{shop}deleted'],
+    scope: KeyScope.parse({ prefix: ['{shop}299'] }),
+  });
   await mergeBackup({ ...options, selection });
   assert.deepEqual([...target.records.keys()].sort(), ['{shop}1', '{shop}299']);
   assert.deepEqual(selection.listUnmatched(), ['--key "{shop}deleted"']);

@@ -130,7 +130,7 @@ export class MergeReport {
         ? 'every value that is written in the meantime'
         : withExamples(`the newer ${inflect(newer.count, 'value')} of ${countKeys(newer)}`, newer);
     return (
-      'To restore deleted keys, select them with --key or --prefix, and add --overwrite.\n' +
+      'To restore deleted keys, select them with --db, --prefix or --key, and add --overwrite.\n' +
       `Added to this command, --overwrite also replaces ${sideEffect}`
     );
   }

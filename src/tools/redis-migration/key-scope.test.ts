@@ -4,7 +4,6 @@ import { test } from 'node:test';
 import * as fc from 'fast-check';
 
 import { restrictToScope } from './command-effects.ts';
-import { findCommonPrefix, toServerStoredKey } from './export-scope.ts';
 import { KeyScope } from './key-scope.ts';
 import { toValidStoredKey, type RedisKey } from './store-keys.ts';
 
@@ -24,6 +23,51 @@ test('a scope is refused if it is malformed, or would merge databases', () => {
   ])
     assert.throws(() => KeyScope.parse({ db }), { name: 'UsageFailure' }, db.join(' '));
   assert.throws(() => KeyScope.parse({ prefix: [''] }), /must not be empty/);
+  assert.throws(() => KeyScope.parse({ prefix: ['@db1'] }), /names no database/);
+  assert.throws(() => KeyScope.parse({ db: ['1'], prefix: ['@db1/a'] }), /without a database/);
+});
+
+test('a prefix may name its database, and selects an internal key only by its own name', () => {
+  const stored = ['a', 'b', '@alice', '@db1/a', '@db1/b', '@db10/a', '@db0/functions'];
+  for (const [options, expected] of [
+    [{ db: ['0'] }, 'a b @alice'],
+    [{ prefix: ['@'] }, '@alice'],
+    [{ prefix: ['@db1/a'] }, '@db1/a'],
+    [{ prefix: ['@db1/b', 'a'] }, 'a @db1/b'],
+    [{ prefix: ['b', '@db1/'] }, 'b @db1/a @db1/b'],
+    [{ prefix: ['@db0/functions'] }, '@db0/functions'],
+  ] as const) {
+    const scope = KeyScope.parse(options);
+    for (const has of [scope.hasStoredKey, scope.toServerStoredKey, scope.toClusterStoredKey])
+      assert.equal(
+        stored.filter((key) => has.call<KeyScope, [Buffer], unknown>(scope, Buffer.from(key))).join(' '),
+        expected,
+      );
+    assert.ok(expected.split(' ').every((key) => key.startsWith(scope.commonStoredPrefix)));
+  }
+});
+
+test('scopes have the same id exactly if they have the same keys, and the ids of saved positions stay', async () => {
+  const keys = ['a', 'b', 'c', '@db1/a', '@db1/b', '@db1/c'].map((key) => Buffer.from(key));
+  const scopes = fc
+    .subarray(['a', 'b', '@db1/', '@db1/a', '@db1/b'], { minLength: 1 })
+    .map((prefix) => KeyScope.parse({ prefix }));
+  await fc.assert(
+    fc.property(scopes, scopes, (one, other) => {
+      assert.equal(
+        one.id === other.id,
+        keys.every((key) => one.hasStoredKey(key) === other.hasStoredKey(key)),
+      );
+    }),
+    { seed: 1, numRuns: 500 },
+  );
+  for (const [options, id] of [
+    [{ db: ['2:1', '0:3'], prefix: ['b', 'a'] }, '[[[0,3],[2,1]],["a","b"]]'],
+    [{ db: ['1'] }, '[[[1,1]],[]]'],
+    [{ prefix: ['@db1/'] }, '[[[1,1]],[]]'],
+    [{ prefix: ['a'] }, '[[[0,0]],["a"]]'],
+  ] as const)
+    assert.equal(KeyScope.parse(options).id, id);
 });
 
 test('an export gives each key of the scope the name that it had on the server, and has no other key', async () => {
@@ -47,12 +91,14 @@ test('an export gives each key of the scope the name that it had on the server, 
         const source = hasPrefix ? sources[targets.slice(0, count).indexOf(database)] : undefined;
         const stored = toValidStoredKey(keyIn(database, name));
         assert.deepEqual(
-          toServerStoredKey(stored, scope),
+          scope.toServerStoredKey(stored),
           source === undefined ? undefined : toValidStoredKey(keyIn(source, name)),
         );
+        assert.equal(scope.hasStoredKey(stored), source !== undefined);
         if (source === undefined) continue;
         assert.deepEqual(scope.toClusterKey(keyIn(source, name)), keyIn(database, name));
-        assert.ok(String(stored).startsWith(findCommonPrefix(scope)));
+        assert.ok(String(stored).startsWith(scope.commonStoredPrefix));
+        assert.deepEqual(scope.toClusterStoredKey(toValidStoredKey(keyIn(source, name))), stored);
       }
     }),
   );
@@ -80,5 +126,5 @@ test('a command affects only the scope, and crosses it if it also uses other key
 
 test('an export refuses a key whose name would put it into another database', () => {
   const scope = KeyScope.parse({ db: ['0:3'] });
-  assert.throws(() => toServerStoredKey(Buffer.from('@db3/@db1/a'), scope), /reserved prefix/);
+  assert.throws(() => scope.toServerStoredKey(Buffer.from('@db3/@db1/a')), /reserved prefix/);
 });
