@@ -21,6 +21,7 @@ import { checkUsers } from './users-schema.ts';
 export interface StoredUser {
   readonly password?: string;
   readonly token?: string;
+  readonly databases?: readonly number[];
   readonly read?: readonly string[];
   readonly write?: readonly string[];
   readonly channels?: readonly string[];

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { hashToken } from '../serving/access/password-hash.ts';
+import { hashToken, verifyPassword } from '../serving/access/password-hash.ts';
+import { User } from '../serving/access/users.ts';
 import { checkUsers } from './users-schema.ts';
 import { parseNodesFile } from './nodes-file.ts';
 
@@ -41,6 +43,18 @@ test('each mistake about users is refused with the field, its value and what is 
       { alice: { token, read: [''], write: ['cart/'], flush: true } },
       /users\.alice is .*, but must have "write": \[""\] to have "flush"/,
     ],
+    [{ alice: { token, write: ['@db3/'], flush: true } }, /must have "write": \[""\] to have "flush"/],
+    [
+      { alice: { token, databases: [] } },
+      /databases is \[\], but must be a list of one or more database numbers/,
+    ],
+    [
+      { alice: { token, databases: [16] } },
+      /databases\[0\] is 16, but must be a database number from 0 to 15/,
+    ],
+    [{ alice: { token, databases: [3], admin: true } }, /must not have both "databases" and "admin"/],
+    [{ alice: { token, databases: [0], write: ['@db3/'] } }, /must have no prefix that overlaps "@db"/],
+    [{ alice: { token, databases: [0, 3], read: ['@'] } }, /must have no prefix that overlaps "@db"/],
     [
       { ['jörg'.normalize('NFC')]: { token }, ['jörg'.normalize('NFD')]: { token } },
       /users\["jörg"\] is .*, but must have a unique name: another name differs only/,
@@ -62,6 +76,40 @@ test('only "flush": true grants the permission to flush', () => {
     c: { token, write },
   });
   assert.deepEqual(checked.ok && checked.users.map(({ mayFlush = false }) => mayFlush), [true, false, false]);
+});
+
+/** Each user's name, followed by what the user may write and flush. */
+function listGrants(raw: unknown): readonly string[] {
+  const checked = checkUsers(raw);
+  assert.ok(checked.ok);
+  return checked.users.map((entry) => {
+    const user = new User(entry);
+    const keys = ['a', '@db0/a', '@db3/a', '@db4/a'].filter((key) => user.mayWrite(Buffer.from(key)));
+    return [user.name, ...keys, ...([0, 3, 'all'] as const).filter((each) => user.mayFlush(each))].join(' ');
+  });
+}
+
+test('"databases" confines the prefixes and the flushes of a user', () => {
+  const application = { token, write: [''], flush: true };
+  assert.deepEqual(
+    listGrants({ zero: { ...application, databases: [0] }, shop: { ...application, databases: [3, 4] } }),
+    ['zero a 0', 'shop @db3/a @db4/a 3'],
+  );
+});
+
+test('the users of a file from 0.12.0 keep their passwords, and gain no permission [slow]', async () => {
+  const path = new URL('../../test/fixtures/users-0.12.0/users.json', import.meta.url);
+  const raw: unknown = JSON.parse(readFileSync(path, 'utf8'));
+  assert.deepEqual(listGrants(raw), [
+    'ops a @db0/a @db3/a @db4/a 0 3 all',
+    'app a @db0/a @db3/a @db4/a 0 3 all',
+    'shop @db3/a',
+    'internal @db0/a',
+    'prometheus',
+  ]);
+  const checked = checkUsers(raw);
+  const { password } = (checked.ok ? checked.users[0] : undefined) ?? {};
+  assert.ok(password !== undefined && (await verifyPassword('ops', password)));
 });
 
 test('a file of users alone is checked the same way', () => {

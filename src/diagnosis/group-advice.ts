@@ -46,7 +46,7 @@ function listEligible(
 ): readonly PrefixCount[] {
   const candidates = tallies.flatMap(({ name, sum }): PrefixCount[] => {
     const bytes = Buffer.from(name, 'latin1');
-    if (user?.mayRead(bytes) === false) return [];
+    if (user?.mayReadPrefix(bytes) === false) return [];
     const prefix = redactSecrets(bytes).toString();
     // The text differs if it is not UTF-8, or holds a secret.
     return bytes.equals(Buffer.from(prefix)) && canAddGroups(node, [withoutDatabase(prefix)])

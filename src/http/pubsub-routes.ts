@@ -13,6 +13,7 @@ import type { MasterApi } from '../node/master/master-tracker.ts';
 import type { MessagesApi } from '../node/pubsub/message-exchange.ts';
 import type { Subscriber } from '../node/pubsub/subscriptions.ts';
 import type { Access } from '../serving/access/access.ts';
+import type { User } from '../serving/access/users.ts';
 import type { ClientReply } from './connection/client-reply.ts';
 import type { EventStreams } from './connection/event-streams.ts';
 import { encodeBase64, tryDecodeUtf8 } from '../values/json-key.ts';
@@ -100,9 +101,9 @@ export class PubSubStreams {
     const { channels, patterns } = names;
     const subscriber: Subscriber = {
       receive: (message, pattern) => {
-        if (this.#isPermitted(exchange, names))
+        if (!this.#isPermitted(exchange, names)) exchange.destroy();
+        else if (this.#findUser(exchange)?.isForeignEvent(message.channel) !== true)
           streams.send(exchange, this.#encodeCached(encoder, message, pattern));
-        else exchange.destroy();
       },
     };
     const unsubscribe = (): void => {
@@ -140,14 +141,17 @@ export class PubSubStreams {
 
   /** Whether the client's current permissions allow it to subscribe to these channels and patterns. */
   #isPermitted(exchange: ClientReply, { channels, patterns }: Subscriptions): boolean {
-    const { users } = this.#options.access;
-    if (users === undefined) return true;
-    const user = exchange.user && users.findCurrent(exchange.user);
+    if (this.#options.access.isAuthDisabled) return true;
+    const user = this.#findUser(exchange);
     return (
       user !== undefined &&
       channels.every((channel) => user.mayUseChannel(channel)) &&
       patterns.every((pattern) => user.mayUsePattern(pattern))
     );
+  }
+
+  #findUser({ user }: ClientReply): User | undefined {
+    return user && this.#options.access.users?.findCurrent(user);
   }
 }
 

@@ -91,6 +91,26 @@ test('--flush needs write access to all keys, and is written only if it is given
   assert.match(await readFile(config, 'utf8'), /"cache":.*"flush": ?true/s);
 });
 
+test('--db confines a user to the databases that it names, and is refused where it could be misread', async () => {
+  const config = await nodesFile(base);
+  const add = (...args: readonly string[]) =>
+    runCommand(['user', 'add', 'shop', ...args, '--token', '--into', config]);
+  for (const [args, message] of [
+    [['--db', '0:3', '--write', ''], /^--db takes a database of the cluster/],
+    [['--db', '', '--write', ''], /^--db takes a database of the cluster/],
+    [['--db', '3', '--channels', ''], /^--db only confines --read and --write/],
+    [['--db', '3', '--admin'], /^--db cannot confine --admin/],
+    [['--db', '0', '--write', '@db3/'], /must not overlap "@db"/],
+  ] as const) {
+    const refused = await add(...args);
+    assert.match(refused.stderr, message);
+    assert.equal(refused.code, 2);
+  }
+  await add('--db', '3', '--db', '0', '--write', '', '--flush');
+  assert.match(await readFile(config, 'utf8'), /"databases": ?\[0, ?3\]/);
+  assert.match((await runCommand(['user', 'list', '--from', config])).stdout, /^shop .* yes +0 3$/m);
+});
+
 test('the exit code is the same when nobody reads the error message', async () => {
   const child = spawn(process.execPath, [mainPath, 'upp'], { stdio: 'pipe' });
   child.stderr.destroy();

@@ -5,6 +5,7 @@ import type { Mutation } from './mutation.ts';
 const passwords = 'src/serving/access/password-checker.test.ts';
 const byHttp = 'src/http/access/request-admission.test.ts';
 const byRedis = 'src/redis/engine/authorize-call.test.ts';
+const confinement = 'src/serving/access/users.test.ts';
 
 export const accessMutations: readonly Mutation[] = [
   {
@@ -19,9 +20,33 @@ export const accessMutations: readonly Mutation[] = [
     name: 'flush-needs-all-keys',
     guarantee: 'a user who may not write all keys cannot flush',
     file: 'src/serving/access/users.ts',
-    find: '(mayFlush && this.mayWriteAll)',
+    find: '(mayFlush && this.mayWriteWholeDatabases)',
     replace: 'mayFlush',
     tests: [byRedis],
+  },
+  {
+    name: 'flush-needs-the-database',
+    guarantee: 'a user who is confined to databases cannot flush another',
+    file: 'src/serving/access/users.ts',
+    find: ': this.hasDatabase(database)',
+    replace: ': true',
+    tests: [confinement],
+  },
+  {
+    name: 'access-database-0-alone',
+    guarantee: 'a user of database 0 has no key of another database',
+    file: 'src/serving/access/users.ts',
+    find: 'return key[0] === atSign && hasAnyPrefix(key, this.#excludedPrefixes);',
+    replace: 'return false;',
+    tests: [confinement],
+  },
+  {
+    name: 'access-foreign-events',
+    guarantee: 'a pattern delivers no keyspace notification of a database that is not the user’s',
+    file: 'src/redis/server/pubsub/session-subscriptions.ts',
+    find: '!user.isForeignEvent(channel)',
+    replace: 'true',
+    tests: [confinement],
   },
   {
     name: 'access-admin-keys',

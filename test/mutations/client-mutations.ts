@@ -15,7 +15,7 @@ export const clientMutations: readonly Mutation[] = [
     name: 'client-list-permission',
     guarantee: 'an ordered listing needs read permission for its prefix',
     file: 'src/http/keys/ordered-listing.ts',
-    find: 'exchange.user?.mayRead(range.prefix) === false',
+    find: 'exchange.user?.mayReadPrefix(range.prefix) === false',
     replace: 'false',
     tests: ['src/client/listing.test.ts'],
   },

@@ -184,7 +184,7 @@ export const operatorMutations: readonly Mutation[] = [
     name: 'group-advice-needs-permission',
     guarantee: 'a contended prefix is named only to users who may read its keys',
     file: 'src/diagnosis/group-advice.ts',
-    find: 'if (user?.mayRead(bytes) === false) return [];',
+    find: 'if (user?.mayReadPrefix(bytes) === false) return [];',
     replace: '',
     tests: ['src/diagnosis/group-advice.test.ts'],
   },

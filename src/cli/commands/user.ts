@@ -8,6 +8,7 @@ import { buffer } from 'node:stream/consumers';
 import { Command } from 'commander';
 
 import { errorMessageOf } from '../../core/errors.ts';
+import { databasePrefixes } from '../../core/keys/database-prefixes.ts';
 import { hashPassword, generateToken, hashToken } from '../../serving/access/password-hash.ts';
 import { defaultUser } from '../../serving/access/users.ts';
 import { decodeTextFile } from '../../platform/text-file.ts';
@@ -19,7 +20,7 @@ import {
   type StoredUsers,
   type UsersEdit,
 } from '../../config/users-edit.ts';
-import { resolvePermissions } from '../../config/users-schema.ts';
+import { overlapsDatabasePrefix, resolvePermissions } from '../../config/users-schema.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { formatCommandLine } from '../../program/command-line.ts';
 import { promptSecret } from '../../program/secret-input.ts';
@@ -31,6 +32,7 @@ import { withExamples } from '../options/command-options.ts';
 
 interface AddOptions {
   readonly into: string;
+  readonly db: readonly string[];
   readonly read: readonly string[];
   readonly write: readonly string[];
   readonly channels: readonly string[];
@@ -54,6 +56,12 @@ export const userCommand = withExamples(
         .option('--read <prefix>', 'may read keys with this prefix; can be repeated', collect, [])
         .option('--write <prefix>', 'may read and write keys with this prefix; can be repeated', collect, [])
         .option(
+          '--db <number>',
+          'confine --read, --write and --flush to this Redis database; can be repeated',
+          collect,
+          [],
+        )
+        .option(
           '--channels <prefix>',
           'may use pub/sub channels with this prefix; can be repeated',
           collect,
@@ -61,7 +69,7 @@ export const userCommand = withExamples(
         )
         .option(
           '--flush',
-          'may run FLUSHDB and FLUSHALL; needs --write "", and "redisFlush" in the nodes file',
+          'may run FLUSHDB, and without --db FLUSHALL; needs --write "", and "redisFlush" in the nodes file',
         )
         .option('--monitor', 'may read the metrics of the nodes: /metrics, status')
         .option('--admin', 'may do everything')
@@ -87,6 +95,7 @@ export const userCommand = withExamples(
     ),
   [
     ['user add alice --write cart/ --into nodes.json', ''],
+    ['user add shop --db 3 --write "" --channels "" --token', 'an application in database 3'],
     ['user add ops --admin < password.txt', ''],
     ['user add reports --read "" --token', 'a program that may read all keys'],
     ['user add prometheus --monitor --token', 'a program that may read metrics, but no keys'],
@@ -98,7 +107,8 @@ async function addUser(rawName: string, options: AddOptions): Promise<void> {
   const name = rawName.normalize('NFC');
   const { read, write, channels, flush = false, monitor = false, admin = false, into: nodesFile } = options;
   if (flush && !admin && !write.includes(''))
-    throw new UsageFailure('--flush needs --write "", because a flush deletes all keys.');
+    throw new UsageFailure('--flush needs --write "", because a flush deletes all keys of a database.');
+  const databases = parseDatabases(options);
   if (read.length + write.length + channels.length === 0 && !monitor && !admin) {
     throw new UsageFailure(
       `Specify the permissions of ${name} with --read, --write, --channels, --monitor or --admin.`,
@@ -114,6 +124,7 @@ async function addUser(rawName: string, options: AddOptions): Promise<void> {
   const secret = await createSecret(name, options, token);
   const user: StoredUser = {
     ...secret,
+    ...(databases.length > 0 && { databases }),
     ...(read.length > 0 && { read }),
     ...(write.length > 0 && { write }),
     ...(channels.length > 0 && { channels }),
@@ -139,6 +150,30 @@ async function addUser(rawName: string, options: AddOptions): Promise<void> {
       `There is no admin user yet, but maintenance commands require one. To add one: ${command}`,
     );
   }
+}
+
+/** The numbers of `--db`. Throws `UsageFailure` if one is invalid, or does not fit the other options. */
+function parseDatabases({ db, read, write, admin }: AddOptions): readonly number[] {
+  if (db.length === 0) return [];
+  const invalid = db.find((text) => !/^\d+$/.test(text) || Number(text) >= databasePrefixes.length);
+  if (invalid !== undefined) {
+    throw new UsageFailure(
+      `--db takes a database of the cluster, from 0 to ${databasePrefixes.length - 1}, but got ${JSON.stringify(invalid)}. For the scope 0:3, that is 3.`,
+    );
+  }
+  if (admin === true) throw new UsageFailure('--db cannot confine --admin, who may do everything.');
+  const prefixes = [...read, ...write];
+  if (prefixes.length === 0)
+    throw new UsageFailure(
+      '--db only confines --read and --write. For all keys of the database, add --write "".',
+    );
+  const ambiguous = prefixes.find(overlapsDatabasePrefix);
+  if (ambiguous !== undefined) {
+    throw new UsageFailure(
+      `With --db, a prefix applies within the database, and must not overlap "@db", as ${JSON.stringify(ambiguous)} does. For all keys of the database, use "".`,
+    );
+  }
+  return [...new Set(db.map(Number))].toSorted((left, right) => left - right);
 }
 
 async function createSecret(
@@ -209,7 +244,7 @@ async function listUsers(options: JsonOptions & { readonly from: string }): Prom
     printDiagnostic(`${path} has no users: anyone who can connect to a node has full access.`);
     return;
   }
-  const rows = [...users].map(([name, { password, token, ...permissions }]) => {
+  const rows = [...users].map(([name, { password, token, databases, ...permissions }]) => {
     const { read, write, channels, flush, monitor, admin } = resolvePermissions(permissions);
     return [
       name,
@@ -222,21 +257,26 @@ async function listUsers(options: JsonOptions & { readonly from: string }): Prom
       monitor || admin ? 'yes' : 'no',
       admin ? 'yes' : 'no',
       flush || admin ? 'yes' : 'no',
+      databases?.join(' ') ?? 'all',
     ];
   });
   printText(
     options,
-    formatTable([['USER', 'LOGIN', 'READS', 'WRITES', 'CHANNELS', 'METRICS', 'ADMIN', 'FLUSH'], ...rows]),
+    formatTable([
+      ['USER', 'LOGIN', 'READS', 'WRITES', 'CHANNELS', 'METRICS', 'ADMIN', 'FLUSH', 'DATABASES'],
+      ...rows,
+    ]),
   );
 }
 
 /** The permissions as they are stored. Of the secrets, it tells only whether they are set. */
-function toUserJson(name: string, { password, token, ...permissions }: StoredUser): object {
+function toUserJson(name: string, { password, token, databases, ...permissions }: StoredUser): object {
   return {
     name,
     has_password: password !== undefined,
     has_token: token !== undefined,
     ...resolvePermissions(permissions),
+    ...(databases && { databases }),
   };
 }
 

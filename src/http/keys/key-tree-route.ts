@@ -103,7 +103,7 @@ export function keyTreeRoute(node: NodeApi): Route {
     const share = ((next?.high ?? tokenHighRange) - from.high) / tokenHighRange;
     const isTopLevel =
       treeQuery.isFirstPage && prefix.length === 0 && pattern === undefined && type === undefined;
-    const mayRead = (name: Uint8Array): boolean => user?.mayRead(name) !== false;
+    const mayRead = (name: Uint8Array): boolean => user?.mayReadPrefix(name) !== false;
     const moreBranches =
       isTopLevel && next !== undefined ? addTopLevelBranches(page, await node.branches(), mayRead) : {};
     return json({

@@ -48,7 +48,7 @@ export function keysRoute(node: NodeApi): Route {
       cursor: page.next === undefined ? null : formatCursor(page.next),
       // `partial` warns that the user's permissions may hide some keys. Otherwise a tool that copies keys would assume that it had seen
       // them all.
-      ...(user?.mayRead(prefix) === false ? { partial: true } : {}),
+      ...(user?.mayReadPrefix(prefix) === false ? { partial: true } : {}),
     });
   });
 }

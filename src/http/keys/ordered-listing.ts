@@ -39,7 +39,7 @@ export async function listInOrder(
   exchange: ClientReply,
 ): Promise<RouteResponse> {
   const range = parseRange(query);
-  if (exchange.user?.mayRead(range.prefix) === false)
+  if (exchange.user?.mayReadPrefix(range.prefix) === false)
     throw new StoreError(
       'PERMISSION_DENIED',
       'an ordered listing needs read permission for the whole prefix',

@@ -218,7 +218,7 @@ function reportPrefixes(
 ): NodeTraffic['prefix_requests'] {
   return (new URLSearchParams(query).get('prefixes')?.split(',', candidatesMax) ?? [])
     .map((text) => Buffer.from(text, 'base64url'))
-    .filter((prefix) => user?.mayRead(prefix) !== false)
+    .filter((prefix) => user?.mayReadPrefix(prefix) !== false)
     .map((prefix) => ({ prefix: prefix.toString(), ...history.traffic.prefixes.countRequests(prefix) }));
 }
 

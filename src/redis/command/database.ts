@@ -4,6 +4,7 @@
  * internal keys.
  */
 
+import { databasePrefixes, internalKeyPrefix } from '../../core/keys/database-prefixes.ts';
 import { limits } from '../../core/limits.ts';
 import { CommandError } from '../protocol/reply.ts';
 
@@ -14,14 +15,14 @@ export interface Database {
 }
 
 /** The number of databases, equal to the default in Redis. */
-export const databaseCount = 16;
-export const databases: readonly Database[] = Array.from({ length: databaseCount }, (_, index) => ({
+export const databaseCount = databasePrefixes.length;
+export const databases: readonly Database[] = databasePrefixes.map((prefix, index) => ({
   index,
-  prefix: Buffer.from(index === 0 ? '' : `@db${index}/`),
+  prefix: Buffer.from(prefix),
 }));
 export const defaultDatabase: Database = { index: 0, prefix: Buffer.alloc(0) };
 /** The prefix of internal keys, which belong to no database. */
-export const internalPrefix = Buffer.from('@db0/');
+export const internalPrefix = Buffer.from(internalKeyPrefix);
 /** The prefixes of the stored keys that are not in database 0. */
 export const reservedPrefixes: readonly Buffer[] = [
   internalPrefix,

@@ -15,6 +15,7 @@ import { hashToken } from '../../serving/access/password-hash.ts';
 import { Users } from '../../serving/access/users.ts';
 import { authorizeCall } from './authorize-call.ts';
 import { extractKeys, getRequiredPermission } from '../command/command.ts';
+import { defaultDatabase } from '../command/database.ts';
 import type { Command } from './call.ts';
 import { commands } from '../server/table/command-table.ts';
 import { Session, type DatabaseContext } from '../server/session.ts';
@@ -208,7 +209,7 @@ test('a command that declares no permission is refused even to an admin', () => 
   const { users } = access;
   const known = commands.find(({ name }) => name === 'ping');
   assert.ok(known !== undefined && users !== undefined);
-  const server = { access, wallNow: () => 0 } as unknown as DatabaseContext;
+  const server = { access, wallNow: () => 0, database: defaultDatabase } as unknown as DatabaseContext;
   const session = new Session({ id: 1, server, address: '', localAddress: '' });
   session.user = users.findByName('ops');
   const args = ['x', 'a'].map((arg) => Buffer.from(arg));

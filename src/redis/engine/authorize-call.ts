@@ -4,7 +4,11 @@ import { isAllowed } from '../../serving/access/access.ts';
 import type { Permission } from '../../serving/access/permission.ts';
 import { extractKeys, getRequiredPermission } from '../command/command.ts';
 import type { Call } from './call.ts';
-import { reportForbiddenFlush } from '../server/keyspace/flush-refusals.ts';
+import {
+  describeConfinement,
+  getFlushTarget,
+  reportForbiddenFlush,
+} from '../server/keyspace/flush-refusals.ts';
 import { errorReply, type ErrorReply } from '../protocol/reply.ts';
 import { isSentinelSubscription } from '../server/sentinel/sentinel-channels.ts';
 import type { Session } from '../server/session.ts';
@@ -34,7 +38,11 @@ export function authorizeCall(session: Session, { command, args }: Call): ErrorR
     return noAuthReply;
   }
   const keys = extractKeys(command, args).map((key) => session.toStoredKey(key));
-  if (isAllowed(user, permission, keys)) return undefined;
+  const isPermitted =
+    permission === 'flush'
+      ? user.mayFlush(getFlushTarget(session, { command, args }))
+      : isAllowed(user, permission, keys);
+  if (isPermitted) return undefined;
   const reason = `${name.toUpperCase()} without permission`;
   access.recordRefusal({ user: user.name, address: session.host, reason });
   const isKeyDenied = permission === 'write' ? keys.length > 0 : keys.some((key) => !user.mayRead(key));
@@ -43,9 +51,14 @@ export function authorizeCall(session: Session, { command, args }: Call): ErrorR
       ? reportForbiddenFlush(session, { command, args }, user)
       : remedies.get(permission);
   const hint = remedy === undefined ? '' : `. ${remedy}`;
+  // `SELECT` itself is never refused: a client that ignored the error would merge two databases.
+  const { index } = session.server.database;
+  const keyHint = user.hasDatabase(index)
+    ? ''
+    : `. The connection uses database ${index}, but ${describeConfinement(user)}`;
   return errorReply(
     isKeyDenied
-      ? 'NOPERM No permissions to access a key'
+      ? `NOPERM No permissions to access a key${keyHint}`
       : `NOPERM User ${user.name} has no permissions to run the '${name}' command${hint}`,
   );
 }

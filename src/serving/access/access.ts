@@ -159,7 +159,7 @@ export function isAllowed(
     case 'script':
       return (user.mayWriteAny || !user.isAnonymous) && keys.every((key) => user.mayRead(key));
     case 'flush':
-      return user.mayFlush;
+      return user.mayFlushAny;
     case 'monitor':
       return user.isMonitor;
     case 'admin':

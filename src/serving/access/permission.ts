@@ -20,7 +20,7 @@ export type Permission =
    * of a second at a time, so anonymous clients may run scripts only if they have write access to some keys.
    */
   | 'script'
-  /** Allows `FLUSHDB` and `FLUSHALL`. Requires write access to all keys too. */
+  /** Allows `FLUSHDB` and `FLUSHALL`. Requires write access to all keys that they delete too (`User.mayFlush`). */
   | 'flush'
   /** Allows viewing node statistics, which reveal no keys. */
   | 'monitor'

@@ -13,13 +13,31 @@ import type { User, Users } from './users.ts';
 /** Only digests for the same `viewer` are comparable. */
 export function digestUsers({ entries }: Users, viewer: Pick<User, 'isAdmin'> | undefined): string {
   const lines = entries.map(
-    ({ name, read, write, channels = [], mayFlush = false, isMonitor, isAdmin, password, token }) =>
+    ({
+      name,
+      read,
+      write,
+      confinement,
+      channels = [],
+      mayFlush = false,
+      isMonitor,
+      isAdmin,
+      password,
+      token,
+    }) =>
       JSON.stringify([
         name,
-        [read, write, channels].map((prefixes) => [...new Set(prefixes)].toSorted()),
+        [read, write, channels].map(normalize),
         [mayFlush, isMonitor, isAdmin],
         [password?.text, token].map((hash) => (viewer?.isAdmin === true ? hash : hash !== undefined)),
+        ...(confinement ? [confinement.databases.map(String), confinement.read, confinement.write] : []).map(
+          normalize,
+        ),
       ]),
   );
   return createHash('sha256').update(lines.toSorted().join('\n')).digest('hex').slice(0, 16);
+}
+
+function normalize(list: readonly string[]): readonly string[] {
+  return [...new Set(list)].toSorted();
 }

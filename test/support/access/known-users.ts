@@ -2,10 +2,11 @@
 
 import { Access } from '../../../src/serving/access/access.ts';
 import { hashToken } from '../../../src/serving/access/password-hash.ts';
-import { Users, type UserEntry } from '../../../src/serving/access/users.ts';
+import { Users, type Confinement, type UserEntry } from '../../../src/serving/access/users.ts';
 
 export type Rights = Partial<
-  Pick<UserEntry, 'read' | 'write' | 'channels' | 'mayFlush' | 'isMonitor' | 'isAdmin'>
+  Pick<UserEntry, 'read' | 'write' | 'channels' | 'mayFlush' | 'isMonitor' | 'isAdmin'> &
+    Pick<Confinement, 'databases'>
 >;
 
 /** Creates users with the given rights. Each user's token is its name followed by `-token`; the `default` user has no token. */
@@ -14,11 +15,18 @@ export function createUsers(rights: Readonly<Record<string, Rights>>): Users {
     Object.entries(rights).map(
       ([
         name,
-        { read = [], write = [], channels = [], mayFlush = false, isMonitor = false, isAdmin = false },
+        {
+          databases,
+          read = [],
+          write = [],
+          channels = [],
+          mayFlush = false,
+          isMonitor = false,
+          isAdmin = false,
+        },
       ]) => ({
         name,
-        read,
-        write,
+        ...(databases ? { read: [], write: [], confinement: { databases, read, write } } : { read, write }),
         channels,
         mayFlush,
         isMonitor,

@@ -77,10 +77,13 @@ interface Rules {
   readonly commands: string;
   readonly keys: string;
   readonly channels: string;
+  /** The rule of Valkey for a user who is confined to databases; otherwise empty. */
+  readonly databases: string;
 }
 
 function buildRules(entry: UserEntry, allCommands: readonly Command[]): Rules {
-  const { token, read, write, channels = [], isAdmin } = entry;
+  const { token, confinement, channels = [], isAdmin } = entry;
+  const { read, write } = confinement ?? entry;
   const user = new User(entry);
   const toPatterns = (sigil: string, prefixes: readonly string[]): string[] =>
     prefixes.map((prefix) => `${sigil}${prefix.replaceAll(/[\\*?[\]]/g, String.raw`\$&`)}*`);
@@ -92,6 +95,7 @@ function buildRules(entry: UserEntry, allCommands: readonly Command[]): Rules {
     commands: ['+@all', ...listCommandRules(user, allCommands)].join(' '),
     keys: [...toPatterns('~', isAdmin ? [''] : write), ...toPatterns('%R~', isAdmin ? [] : read)].join(' '),
     channels: toPatterns('&', isAdmin ? [''] : channels).join(' '),
+    databases: confinement ? `db=${confinement.databases.join()}` : '',
   };
 }
 
@@ -103,9 +107,11 @@ function listCommandRules(user: User, commands: readonly Command[]): readonly st
   return commands.flatMap(({ name, permissions, keys }) => {
     // Skip commands that need only key permissions, since the key patterns cover them.
     if (keys !== undefined && !permissions.has('')) return [];
-    const isAllowedByDefault = isAllowed(user, permissions.get(''), []);
+    const isAllowedByDefault =
+      name === 'flushall' ? user.mayFlush('all') : isAllowed(user, permissions.get(''), []);
     const exceptions = [...permissions].filter(
-      ([, permission]) => isAllowed(user, permission, []) !== isAllowedByDefault,
+      ([subcommand, permission]) =>
+        subcommand !== '' && isAllowed(user, permission, []) !== isAllowedByDefault,
     );
     return [
       ...(isAllowedByDefault ? [] : [`-${name}`]),
@@ -115,20 +121,29 @@ function listCommandRules(user: User, commands: readonly Command[]): readonly st
 }
 
 function formatUser(entry: UserEntry, allCommands: readonly Command[]): string {
-  const { flags, passwords, commands, keys, channels } = buildRules(entry, allCommands);
+  const { flags, passwords, commands, keys, channels, databases } = buildRules(entry, allCommands);
   const hashRules = passwords.map((hash) => `#${hash}`);
-  const rules = [...flags, ...hashRules, keys, entry.isAdmin ? '' : 'resetchannels', channels, commands];
+  const rules = [
+    ...flags,
+    ...hashRules,
+    keys,
+    entry.isAdmin ? '' : 'resetchannels',
+    channels,
+    databases,
+    commands,
+  ];
   return ['user', entry.name, ...rules].filter((rule) => rule !== '').join(' ');
 }
 
 function userReply(entry: UserEntry, allCommands: readonly Command[]): Reply {
-  const { flags, passwords, commands, keys, channels } = buildRules(entry, allCommands);
+  const { flags, passwords, commands, keys, channels, databases } = buildRules(entry, allCommands);
   return mapReply({
     flags: { kind: 'set', items: flags.map(textReply) },
     passwords: arrayReply(passwords.map(textReply)),
     commands: textReply(commands),
     keys: textReply(keys),
     channels: textReply(channels),
+    ...(databases !== '' && { databases: textReply(databases) }),
     selectors: arrayReply([]),
   });
 }

@@ -99,7 +99,11 @@ export class Flush {
   async #deleteAll(timeline: RequestTimeline | undefined): Promise<void> {
     const scope = this.#scope;
     for await (const entries of scanKeyPages(this.#session, { scope, timeline })) {
-      if (!this.#session.hasPermission('flush'))
+      if (
+        !this.#session.isPermitted((user) =>
+          user.mayFlush(scope === 'all' ? scope : this.#server.database.index),
+        )
+      )
         throw new CommandError('NOPERM the user may no longer flush');
       const nowMs = this.#server.wallNow();
       const liveEntries = entries.filter(

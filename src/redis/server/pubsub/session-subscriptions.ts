@@ -83,6 +83,7 @@ export class SessionSubscriptions implements Subscriber {
       if (isSentinelChannel(isSharded ? 'shards' : 'channels', pattern ?? channel)) return;
       return this.#session.hangUp('not_allowed');
     }
+    if (pattern !== undefined && !this.#session.isPermitted((user) => !user.isForeignEvent(channel))) return;
     const { mergesReplies, server } = this.#session;
     if (mergesReplies && isForOtherNode(message, server.clusterClients.slotMap)) return;
     const kind = pattern === undefined ? (isSharded ? 'smessage' : 'message') : 'pmessage';
