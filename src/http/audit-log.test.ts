@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createAccess } from '../../test/support/access/known-users.ts';
 import { startHarness } from '../../test/support/frontends/test-harness.ts';
+import { startRedisHarness } from '../../test/support/redis/test-harness.ts';
+import { RetryingClient } from '../tools/retrying-client.ts';
 
 test('the log names the user who changes or copies the whole store, and no key', async (context) => {
   const { access, logged } = createAccess({ ops: { isAdmin: true } });
@@ -18,5 +20,51 @@ test('the log names the user who changes or copies the whole store, and no key',
     'operator.asked ops asked for POST /debug/compact {"address":"127.0.0.1"}',
     'operator.asked ops asked for POST /debug/repair {"address":"127.0.0.1"}',
     'operator.asked ops asked for POST /cluster/wishes {"wishes":[{"id":"n2","go":"leave"}]} {"address":"127.0.0.1"}',
+  ]);
+});
+
+test('deletes over HTTP count as a bulk delete on every route, unless they are refused', async (context) => {
+  const { access, logged } = createAccess({ shop: { databases: [3], write: [''] } });
+  const redis = await startRedisHarness(context, { access });
+  const harness = await startHarness(context, { access, node: redis.node, redis: redis.frontend.gateway });
+  const send = (method: string, path: string, body?: object): Promise<unknown> =>
+    harness.request(method, path, {
+      headers: { Authorization: 'Bearer shop-token' },
+      ...(body && { body: JSON.stringify(body) }),
+    });
+  const listKeys = (prefix: string, length: number): string[] =>
+    Array.from({ length }, (_, index) => `${prefix}secret${index}`);
+  const listEntries = (): string[] => logged.filter((line) => line.startsWith('operator.asked'));
+  await send('DELETE', '/kv/@db4/secret');
+  await send('POST', '/keys', { changes: listKeys('@db4/', 100).map((key) => ({ key, delete: true })) });
+  await send('POST', '/keys', {
+    changes: [
+      ...listKeys('@db3/a', 33).map((key) => ({ key, delete: true })),
+      { key: '@db3/kept', value: 'x' },
+    ],
+    operations: [{ command: ['del', ...listKeys('@db3/b', 33)] }],
+  });
+  await send('POST', '/commands', { commands: [['DEL', ...listKeys('@db3/c', 33)]] });
+  assert.deepEqual(listEntries(), []);
+  await send('DELETE', '/kv/@db3/secret');
+  assert.deepEqual(listEntries(), [
+    'operator.asked shop asked for a bulk delete of at least 100 keys in database 3 {"address":"127.0.0.1","since":"2027-01-15T08:00:00.000Z"}',
+  ]);
+});
+
+test('a tool announces itself and its databases, and cannot put other text into the log', async (context) => {
+  const { access, logged } = createAccess({ default: { write: [''] } });
+  const harness = await startHarness(context, { access });
+  using client = new RetryingClient({ host: '127.0.0.1', port: harness.port });
+  await client.announce('restore', {
+    overwrite: true,
+    db: ['0:3', '13'],
+    prefix: ['secret'],
+    key: ['secret'],
+  });
+  for (const text of ['secret', 'export --prefix secret'])
+    assert.equal((await harness.request('GET', '/user', { headers: { 'X-Tool': text } })).status, 200);
+  assert.deepEqual(logged, [
+    'operator.asked default asked for mini-dynamo restore --overwrite --db 3 --db 13 --prefix --key {"address":"127.0.0.1"}',
   ]);
 });

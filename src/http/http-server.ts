@@ -134,7 +134,7 @@ export function createHttpFrontend(options: {
   const store = createNodeAccess(node, wallNow);
   const keyHandler = new KeyHandler({ ...store, load, bodyLimits, tracing: config.tracing });
   routeForwardedRequests({ store, history, redis: config.redis }, keyHandler, replyBudget);
-  const replyRecorder = new ReplyRecorder(history, node.partitioner, config.redis);
+  const replyRecorder = new ReplyRecorder(history, node.partitioner, config.redis, access.audit);
   const batches = { serve: serveDirectly, replyRecorder };
   const router = new Router({ ...settings, node, store, batches, load, observer, bodyBytesInFlightMax });
 

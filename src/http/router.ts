@@ -246,7 +246,7 @@ export class Router {
       // Member ids and addresses are safe to log; other bodies may contain keys.
       const bodyText = route.name.includes(' /cluster/') && body !== null ? ` ${JSON.stringify(body)}` : '';
       const [user, address] = [exchange.user?.name, exchange.remoteAddress];
-      this.#options.access.audit({ user, address, action: `${route.name}${bodyText.slice(0, 500)}` });
+      this.#options.access.audit.record({ user, address, action: `${route.name}${bodyText.slice(0, 500)}` });
     }
     const runHandler = async (meter?: ReadMeter): Promise<RouteResponse | undefined> => {
       if (meter !== undefined) await nextSlice();

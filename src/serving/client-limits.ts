@@ -174,6 +174,13 @@ export const clientLimits = {
   /** Minimum interval between log entries for the same kind of access refusal. Each entry reports how many refusals were not logged. */
   refusalLogMs: 60_000,
   refusalsLoggedMax: 1_000,
+  /** The audit log takes this many entries of one user in each window. An operator needs fewer, and a loop cannot fill the disk. */
+  auditEntriesMax: 100,
+  auditWindowMs: 60_000,
+  /** This many deletes of one user in one database, within a window, are a bulk delete. */
+  bulkDeleteKeysMin: 100,
+  /** A loop of deletes makes no pause of this length, even if it starts a program for each. */
+  bulkDeletePauseMs: 1_000,
   /**
    * Maximum channel and pattern subscriptions per connection. This many take about 30 MiB. Redis clients typically use at most a few
    * thousand.

@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import * as z from 'zod';
 
+import { formatAnnouncement, toolHeader, type ToolName, type ToolOptions } from '../api/tool-announcement.ts';
 import { createKeepAliveAgent, requestNode, type NodeReply } from '../program/api-client/node-client.ts';
 import { formatAddress, type Address } from '../program/address.ts';
 import { CommandFailure } from '../program/command-failure.ts';
@@ -103,6 +104,12 @@ export class RetryingClient implements Disposable {
       }
       await sleep(backoffMs);
     }
+  }
+
+  /** Names the tool in the node's audit log. A failure is left to the tool's own requests, which can explain it. */
+  async announce(tool: ToolName, options: ToolOptions): Promise<void> {
+    const headers = { [toolHeader]: formatAnnouncement(tool, options) };
+    await this.#sendOnce({ method: 'GET', path: '/user', headers });
   }
 
   [Symbol.dispose](): void {

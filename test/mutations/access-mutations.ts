@@ -49,6 +49,22 @@ export const accessMutations: readonly Mutation[] = [
     tests: [confinement],
   },
   {
+    name: 'audit-is-bounded',
+    guarantee: 'a user cannot flood the audit log',
+    file: 'src/serving/access/audit-log.ts',
+    find: '++window.count > auditEntriesMax',
+    replace: '++window.count < 0',
+    tests: ['src/serving/access/audit-log.test.ts'],
+  },
+  {
+    name: 'audit-has-no-arguments',
+    guarantee: 'the audit log has no argument of a refused command, which may be a password',
+    file: 'src/redis/server/connection/audit-calls.ts',
+    find: "if (reply.kind === 'error' && !isOutcomeUnknown(reply)) return;",
+    replace: '',
+    tests: ['src/redis/server/connection/audit-calls.test.ts'],
+  },
+  {
     name: 'access-admin-keys',
     guarantee: 'only an administrator changes the keys of the functions and of the event setting',
     file: 'src/serving/access/users.ts',

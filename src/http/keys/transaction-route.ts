@@ -22,6 +22,7 @@ import {
   type MultiKeyDecision,
   type UpdateInput,
 } from '../../node/requests/api/update-request.ts';
+import type { Access } from '../../serving/access/access.ts';
 import type { User } from '../../serving/access/users.ts';
 import type { NodeAccess } from '../../serving/operations/execute-operation.ts';
 import type {
@@ -119,8 +120,10 @@ type TransactionResult =
       readonly onCommitted: (() => void) | undefined;
     };
 
-export function transactionRoute(options: TransactionServices & { readonly valueBytesMax: number }): Route {
-  const { store, valueBytesMax } = options;
+export function transactionRoute(
+  options: TransactionServices & { readonly valueBytesMax: number; readonly access: Access },
+): Route {
+  const { store, valueBytesMax, access } = options;
   return routeWithBody(
     'POST /keys',
     'user',
@@ -139,6 +142,9 @@ export function transactionRoute(options: TransactionServices & { readonly value
       }
       exchange.keys = keys;
       exchange.commands = transaction.operations?.commands;
+      const deletedKeys = listDeletedKeys(transaction);
+      if (deletedKeys.length > 0)
+        access.audit.countDeletes({ user: exchange.user, host: exchange.remoteAddress }, deletedKeys);
       const region = findRemoteHome(store.node, keys);
       if (region === undefined) {
         if (!(await tryOtherWorker(store, exchange, keys, body)))
@@ -159,6 +165,15 @@ export function transactionRoute(options: TransactionServices & { readonly value
     },
     valueBytesMax,
   );
+}
+
+function listDeletedKeys({ updates, operations }: Transaction): readonly Uint8Array[] {
+  return [
+    ...updates.filter(({ mutation }) => mutation.kind === 'delete').map(({ key }) => key),
+    ...(operations?.commands ?? []).flatMap(([name, ...keys]) =>
+      /^(?:del|unlink)$/i.test(String(name)) ? keys : [],
+    ),
+  ];
 }
 
 /** Resolves to false if the transaction has not been forwarded, and must run here. */

@@ -4,6 +4,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { RequestTimeline } from '../../core/latency/request-timeline.ts';
 import type { Token } from '../../core/ring/token.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
+import type { AuditLog } from '../../serving/access/audit-log.ts';
 import type { User } from '../../serving/access/users.ts';
 import type { RedisGateway } from '../../serving/operations/redis-gateway.ts';
 import {
@@ -73,11 +74,18 @@ export class ReplyRecorder {
   readonly #history: RequestHistory;
   readonly #partitioner: Partitioner;
   readonly #redis: RedisGateway | undefined;
+  readonly #audit: AuditLog;
 
-  constructor(history: RequestHistory, partitioner: Partitioner, redis: RedisGateway | undefined) {
+  constructor(
+    history: RequestHistory,
+    partitioner: Partitioner,
+    redis: RedisGateway | undefined,
+    audit: AuditLog,
+  ) {
     this.#history = history;
     this.#partitioner = partitioner;
     this.#redis = redis;
+    this.#audit = audit;
   }
 
   record(request: RecordableRequest, reply: RecordedReply): void {
@@ -104,6 +112,10 @@ export class ReplyRecorder {
     }
     const isStored = failure === undefined || (failure.details?.acknowledged ?? 0) > 0;
     if (!isRead(request) && isStored) this.#recordWrite(request);
+    if (operation === 'delete' && isStored) {
+      const client = { user: request.user, host: request.remoteAddress };
+      this.#audit.countDeletes(client, listRequestKeys(request), reply.tookMs);
+    }
     if (isFromConsole(headers)) return;
     if (failure !== undefined && outcome === 'store-error')
       recent.recordFailure(toFailure(request, failure), () => describe(request, reply));

@@ -7,6 +7,7 @@
 import type * as z from 'zod';
 import { badRequest, StoreError } from '../../core/errors.ts';
 import type { NodeApi } from '../../node/node-api.ts';
+import type { Access } from '../../serving/access/access.ts';
 import type { RequestHistory } from '../../serving/recent/request-history.ts';
 import { checkKeyLength, decodeBase64, encodeBase64 } from '../../values/json-key.ts';
 import { peerPageWaitMs, type PeerHttpClient } from './cluster-routes.ts';
@@ -17,6 +18,7 @@ import {
   type RequestsPage,
   type UserPage,
 } from '../../api/console-schemas.ts';
+import { isAnnouncement, toolHeader } from '../../api/tool-announcement.ts';
 import { mergeRequestPages, buildRequestsPage } from '../../diagnosis/recent-requests-json.ts';
 import { parseQueryFields } from '../query-fields.ts';
 import { json, route, type Route } from '../route.ts';
@@ -25,9 +27,10 @@ interface RecentRoutesOptions {
   readonly node: NodeApi;
   readonly history: RequestHistory;
   readonly peerClient: PeerHttpClient;
+  readonly access: Access;
 }
 
-export function recentRoutes({ node, history, peerClient }: RecentRoutesOptions): readonly Route[] {
+export function recentRoutes({ node, history, peerClient, access }: RecentRoutesOptions): readonly Route[] {
   /** Fetches a path from all other members that are up, and returns the valid responses by node id. */
   async function fetchFromPeers<Schema extends z.ZodType>(
     path: string,
@@ -82,15 +85,18 @@ export function recentRoutes({ node, history, peerClient }: RecentRoutesOptions)
       const pages = await fetchFromPeers(path, requestHeaders.authorization, activitySchema);
       return json({ ...mergeActivity([local, ...pages.values()]), may_write: user?.mayWrite(key) !== false });
     }),
-    route('GET /user', 'user', ({ exchange: { user } }) =>
-      json({
+    route('GET /user', 'user', ({ exchange: { user, requestHeaders, remoteAddress: address } }) => {
+      const tool = requestHeaders[toolHeader];
+      if (isAnnouncement(tool))
+        access.audit.record({ user: user?.name, address, action: `mini-dynamo ${tool}` });
+      return json({
         name: user?.name ?? null,
         admin: user?.isAdmin !== false,
         monitor: user?.isMonitor !== false,
         reads_all: user?.mayReadAll !== false,
         writes: user?.mayWriteAny !== false,
-      } satisfies UserPage),
-    ),
+      } satisfies UserPage);
+    }),
   ];
 }
 

@@ -215,7 +215,7 @@ function createDatabaseContext(
   { observer, ...shared }: SharedDependencies,
 ): DatabaseContext {
   const { wallNow } = nodeAccess;
-  const access = config.access ?? new Access({ observer, now: nodeAccess.monotonicNow });
+  const access = config.access ?? new Access({ observer, now: nodeAccess.monotonicNow, wallNow });
   const server: DatabaseContext = {
     ...nodeAccess,
     ...shared,

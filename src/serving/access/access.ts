@@ -6,6 +6,7 @@
 
 import type { Observer } from '../../ports/observer.ts';
 import { clientLimits } from '../client-limits.ts';
+import { AuditLog } from './audit-log.ts';
 import { toRateLimitSource } from './failure-counter.ts';
 import { PasswordChecker, type Credentials, type LoginResult } from './password-checker.ts';
 import type { Permission } from './permission.ts';
@@ -17,6 +18,7 @@ export interface AccessOptions {
   readonly observer: Observer;
   /** Returns the time in milliseconds on a monotonic clock. */
   readonly now?: () => number;
+  readonly wallNow?: () => number;
 }
 
 /** Describes a refused request for the log. It must contain neither passwords nor data keys, since keys may also be secret. */
@@ -28,18 +30,10 @@ export interface RefusedRequest {
   readonly reason: string;
 }
 
-/** Describes an administrative action for the audit log. It must not contain keys. */
-export interface AuditedAction {
-  /** The user name; undefined if authentication is disabled. */
-  readonly user: string | undefined;
-  readonly address: string;
-  /** The text after "<user> asked for " in the log message. */
-  readonly action: string;
-}
-
 export class Access {
   #users: Users | undefined;
   isAuthDisabled: boolean;
+  readonly audit: AuditLog;
   readonly #usersListeners = new Set<() => void>();
   readonly #observer: Observer;
   readonly #now: () => number;
@@ -49,9 +43,10 @@ export class Access {
    */
   readonly #loggedRefusals = new Map<string, { readonly atMs: number; count: number }>();
 
-  constructor({ users, observer, now = () => performance.now() }: AccessOptions) {
+  constructor({ users, observer, now = () => performance.now(), wallNow = () => Date.now() }: AccessOptions) {
     this.#users = users;
     this.isAuthDisabled = users === undefined;
+    this.audit = new AuditLog(observer, { now, wallNow });
     this.#observer = observer;
     this.#now = now;
     this.#passwordChecker = new PasswordChecker(now);
@@ -93,18 +88,6 @@ export class Access {
       return result;
     };
     return login instanceof Promise ? login.then(logFailure) : logFailure(login);
-  }
-
-  /** Writes an audit log entry before an action that changes, deletes or copies the whole store. */
-  audit({ user, address, action }: AuditedAction): void {
-    this.#observer.log(
-      'info',
-      'operator.asked',
-      `${user ?? 'an unauthenticated client'} asked for ${action}`,
-      {
-        address,
-      },
-    );
   }
 
   /** Counts a refusal, and logs it unless the same refusal was logged recently. */

@@ -48,5 +48,13 @@ export function createAccess(rights: Readonly<Record<string, Rights>>): {
       void logged.push(`${event} ${message} ${JSON.stringify(fields)}`),
     count: () => {},
   };
-  return { access: new Access({ users: createUsers(rights), observer, now: () => 0 }), logged };
+  return {
+    access: new Access({
+      users: createUsers(rights),
+      observer,
+      now: () => 0,
+      wallNow: () => 1_800_000_000_000,
+    }),
+    logged,
+  };
 }

@@ -17,6 +17,7 @@ import { invalidCommandName } from '../admin/command-stats.ts';
 import { formatPublicArgs, formatArgs } from '../admin/redact-args.ts';
 import type { Session } from '../session.ts';
 import type { KeyUse, RequestOutcome } from '../../../serving/recent/traffic.ts';
+import { auditCall, auditedNames, auditTransaction } from './audit-calls.ts';
 import { listCallKeys, listTransactionKeys, type ExecutedTransaction } from './key-uses.ts';
 
 /** Limits on the number of recorded arguments and on the bytes of each. They match the limits of the Redis slow log. */
@@ -91,6 +92,8 @@ export function recordCall(session: Session, finished: FinishedCall): void {
     );
   if (error !== undefined && (code === overLimitCode || isOverListingLimit(error)))
     recordOverLimit(session, error, finished);
+  if (transaction !== undefined) auditTransaction(session, transaction.calls, reply, tookMs);
+  else if (auditedNames.has(name)) auditCall(session, getCall(), reply, tookMs);
   // Record the writer even if the outcome is unknown or a script has failed, since the write may have been applied.
   if (isWrite && (reply.kind !== 'error' || code === 'UNKNOWN' || reply.isFromScript === true)) {
     if (token !== undefined) activity.recordWriter(token, session.label);

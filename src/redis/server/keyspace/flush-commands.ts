@@ -57,7 +57,7 @@ async function flush(session: Session, call: Call, timeline: RequestTimeline | u
   const { access, database } = session.server;
   const isFlushAll = name === 'FLUSHALL';
   const user = access.users && session.resolveUser(access.users)?.name;
-  access.audit({
+  access.audit.record({
     user,
     address: session.host,
     action: `${name}, which deletes all keys${isFlushAll ? '' : ` of database ${database.index}`}`,

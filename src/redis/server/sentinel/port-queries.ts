@@ -196,7 +196,7 @@ function failOver(session: SentinelSession, args: Args): Reply {
     );
   }
   resolveMaster(session, args);
-  access.audit({ ...request, action: 'a Sentinel failover' });
+  access.audit.record({ ...request, action: 'a Sentinel failover' });
   switch (node.master.failOver()) {
     case 'started':
       return okReply;
