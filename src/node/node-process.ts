@@ -42,6 +42,7 @@ import { TaskList } from './background-task.ts';
 import { DynamoNode } from './node.ts';
 import { ClusterIdentity } from './peers/identity/cluster-identity.ts';
 import { IncarnationCheck } from './peers/identity/incarnation-check.ts';
+import { checkAwaitedDisk } from './members/awaited-disk.ts';
 import { checkSide } from './peers/identity/earlier-sides.ts';
 import { loadVerifiedState, NodeIdentity } from './peers/identity/node-identity.ts';
 
@@ -247,7 +248,9 @@ export class NodeProcess {
       self,
       store: knownPeers,
       cluster: clusterIdentity,
-      checkSide: (member) => checkSide(clusterFile.state, knownPeers, member),
+      checkSide: (member) =>
+        checkSide(clusterFile.state, knownPeers, member) ??
+        checkAwaitedDisk(clusterFile.state?.record, member),
       monotonicNow: () => clock.monotonicNow(),
       events: {
         onRolledBack: (reporterId, knownIncarnation) =>

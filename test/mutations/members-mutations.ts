@@ -12,6 +12,14 @@ export const membersMutations: readonly Mutation[] = [
     tests: ['src/node/members/members.test.ts'],
   },
   {
+    name: 'empty-disk-ends-the-wait',
+    guarantee: 'an empty disk does not end the wait for the data of a removed member',
+    file: 'src/node/members/awaited-disk.ts',
+    find: 'log.entries > 0',
+    replace: 'true',
+    tests: ['src/node/members/members.test.ts'],
+  },
+  {
     name: 'nodes-file-gives-partitions',
     guarantee:
       'after an edited nodes file, a new owner reports no key as missing or stale that an old owner has yet to hand off',

@@ -179,15 +179,15 @@ describe('a member that was removed', () => {
   const removed = finishRebalance(apply(stage(known(5), 5, { go: 'remove' })));
   const awaited = (record: ClusterRecord): readonly string[] => (record.removed ?? []).map((each) => each.id);
 
-  test('is awaited until it has handed over its records, joins again, or is removed again', () => {
+  test('is awaited until it has handed over its records or is removed again, and cannot join before', () => {
     assert.deepEqual([awaited(removed), removed.members.length], [['n5'], 4]);
     assert.equal(removed.removed?.[0]?.wish, undefined);
     assert.deepEqual(awaited(apply(stage(removed, 4, { weight: 2 }))), ['n5'], 'through other changes');
     assert.equal(forgetRemovedMember(removed, id(5)).removed, undefined);
-    const back = addMembers(removed, [member(5)]);
-    assert.deepEqual([back.members.length, back.removed], [5, undefined]);
+    assert.throws(() => addMembers(removed, [member(5)]), { code: 'ID_IN_USE' });
     const givenUp = stage(removed, 5, { go: 'remove' });
     assert.deepEqual([givenUp.members, givenUp.removed], [removed.members, undefined]);
+    assert.equal(addMembers(givenUp, [member(5)]).members.length, 5);
     assert.throws(
       () => stage(givenUp, 5, { go: 'remove' }),
       (error) => errorCodeOf(error) === 'UNKNOWN_NODE',

@@ -207,16 +207,21 @@ export function addMembers(record: ClusterRecord, joiningMembers: readonly Clust
     const region = record.regions?.others.find(({ nodes }) => nodes.some((node) => node.id === id));
     if (region !== undefined)
       throw new StoreError('ID_IN_USE', `${id} is a node of the region ${region.name}: choose another id`);
+    // A machine that has booted without its volume joins by itself, and must not end the wait for that volume.
+    const awaited = record.removed?.find((member) => member.id === id);
+    if (awaited !== undefined) {
+      throw new StoreError(
+        'ID_IN_USE',
+        `${id} was removed, and the cluster waits for its data. Start it on its former disk. If that disk is lost, ` +
+          `run "mini-dynamo remove ${awaited.node ?? id}" to end the wait, and join again`,
+      );
+    }
   }
   throwIfRebalancing(record);
   if (record.members.length + newMembers.length > limits.membersMax) {
     throw new StoreError('LIMIT_EXCEEDED', `a cluster can have at most ${limits.membersMax} members`);
   }
-  const isRejoining = ({ id }: ClusterMember): boolean => newMembers.some((member) => member.id === id);
-  return withMembers(
-    filterRemoved(record, (member) => !isRejoining(member)),
-    [...record.members, ...newMembers],
-  );
+  return withMembers(record, [...record.members, ...newMembers]);
 }
 
 /**

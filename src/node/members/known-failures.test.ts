@@ -254,6 +254,8 @@ test('a dead node is replaced by one of the same name [slow]', () =>
     const { members } = harness.node(1);
     await members.wish(new Map([[id(4), { go: 'remove' }]]));
     await apply(harness);
+    // The second removal gives up the former disk.
+    await members.wish(new Map([[id(4), { go: 'remove' }]]));
     await join(harness, 4);
     await apply(harness);
     await assertOneCluster(harness, ['n1', 'n2', 'n3', 'n4']);

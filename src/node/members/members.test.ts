@@ -295,13 +295,17 @@ test('a failure to save the list of authoritative partitions stops neither a mem
   });
 });
 
-/** Nodes 4 and 5 are cut off, and acknowledge writes among themselves. The others remove them. */
-async function removeCutOff(harness: SimHarness): Promise<void> {
+/** Nodes 4 and 5 are cut off, and acknowledge writes among themselves. The others stage their removal. */
+async function stageCutOff(harness: SimHarness): Promise<void> {
   const { network } = harness.cluster;
   network.partition([4, 5].map(id), [1, 2, 3].map(id));
   await harness.world.sleep(4 * second);
   await writeAll(harness, 4);
   await harness.node(1).members.wish(new Map([4, 5].map((number) => [id(number), { go: 'remove' }])));
+}
+
+async function removeCutOff(harness: SimHarness): Promise<void> {
+  await stageCutOff(harness);
   await assert.rejects(apply(harness), /writes may be lost in partitions/);
   await apply(harness, 1, true);
   assert.equal(harness.node(1).members.record.members.length, 3);
@@ -324,6 +328,43 @@ test('writes that removed members acknowledged while they were cut off are hande
     assert.deepEqual(countKeysByNode(harness), { n1: keys, n2: keys, n3: keys });
     assert.equal(harness.node(1).members.record.removed, undefined);
     await assert.rejects(harness.machine(4).start(), /was removed while it was cut off, and has handed over/);
+  }));
+
+/** Nodes 4 and 5 boot without their volumes, for longer than tombstones are kept, and then with them. */
+async function bootOnEmptyDisks(harness: SimHarness, meanwhile?: () => Promise<void>): Promise<void> {
+  const machines = [4, 5].map((number) => harness.machine(number));
+  for (const machine of machines) kill(machine);
+  const volumes = machines.map((machine) => ({ machine, volume: machine.snapshotDisk() }));
+  harness.cluster.network.heal();
+  for (const machine of machines) {
+    machine.replaceDisk();
+    harness.cluster.start(machine);
+  }
+  await harness.world.sleep(5 * second);
+  await meanwhile?.();
+  await harness.world.sleep(20 * second);
+  for (const { machine, volume } of volumes) {
+    machine.rollBackDisk(volume);
+    harness.cluster.start(machine);
+  }
+  await until(harness, () => harness.node(1).members.record.removed === undefined);
+}
+
+test('an empty disk does not end the wait for the data of a removed member', () =>
+  withSimCluster({ quorumMode: 'sloppy', nodes: 5, timing: fastFloors }, async (harness) => {
+    await removeCutOff(harness);
+    await bootOnEmptyDisks(harness, async () => {
+      const joining = harness.node(1).members.join([newMember(4)]);
+      await assert.rejects(joining, /n4 was removed, .* "mini-dynamo remove n4"/);
+    });
+    await assertAllFound(harness, [1]);
+  }));
+
+test('an empty disk does not take the place of a member whose removal has begun [slow]', () =>
+  withSimCluster({ quorumMode: 'sloppy', nodes: 5, timing: fastFloors }, async (harness) => {
+    await stageCutOff(harness);
+    await bootOnEmptyDisks(harness, () => apply(harness, 1, true));
+    await assertAllFound(harness, [1]);
   }));
 
 /** Node 3 is cut off, and is removed although some writes exist only there. */
