@@ -6,10 +6,13 @@
  * shows what fraction of the keys is in each database, is deleted, or has an expiry.
  */
 
-import { equalBytes } from '../../../core/bytes/bytes.ts';
+import type { BTree } from '../../../core/btree/btree.ts';
+import { equalBytes, prefixEnd } from '../../../core/bytes/bytes.ts';
+import { DelegatingPageLoader, withPages } from '../../../node/pages/tree-pages.ts';
 import type { KeyEntry } from '../../../node/requests/api/request-outcomes.ts';
 import type { NodeAccess } from '../../../serving/operations/execute-operation.ts';
-import { getDatabaseCounts, type KeyCounts } from '../keyspace/key-counts.ts';
+import { reservedPrefixes } from '../../command/database.ts';
+import { getDatabaseCounts, splitByDatabase, type KeyCounts } from '../keyspace/key-counts.ts';
 
 /** The number of records in a sample. Each record costs one small read. */
 const sampleSize = 64;
@@ -23,6 +26,8 @@ const sampleTtlMs = 1_000;
  * group is an outlier, so its excess keys are added to the estimate without scaling.
  */
 const typicalGroupKeysMax = 100;
+/** What all of `reservedPrefixes` start with. */
+const reservedStart = Buffer.from('@db');
 
 interface Sample {
   readonly entries: readonly KeyEntry[];
@@ -57,7 +62,7 @@ export class KeySampler {
       (isComplete ? 1 : node.storage().keys / entries.length) / (scope === 'share' ? quorum.n : localShare);
     const counts = new Map<number, KeyCounts>();
     const nowMs = wallNow();
-    for (const entry of entries.filter(({ key }) => isVisible(key))) {
+    for (const entry of entries.flatMap(splitByDatabase).filter(({ key }) => isVisible(key))) {
       const { groupKeyCount = 1 } = entry;
       const unscaledCount = Math.max(0, groupKeyCount - typicalGroupKeysMax);
       getDatabaseCounts(counts, entry.key)?.add(
@@ -89,6 +94,20 @@ export class KeySampler {
       group !== undefined && equalBytes(group, entry.key) ? await node.local.get(group) : undefined;
     const pages =
       record && node.pagesOf({ kind: 'found', record, version: record.version, answered: 1, required: 1 });
-    return { ...entry, groupKeyCount: pages?.trees[0]?.length ?? 1 };
+    const tree = pages?.trees[0];
+    if (pages === undefined || tree === undefined) return { ...entry, groupKeyCount: 1 };
+    // Loading a missing page could query a peer.
+    const loader = new DelegatingPageLoader(
+      () => pages.hasMissing,
+      () => Promise.resolve(false),
+    );
+    const prefixKeyCounts = (await withPages(loader, () => countReservedKeys(tree)))?.result;
+    return { ...entry, groupKeyCount: tree.length, ...(prefixKeyCounts && { prefixKeyCounts }) };
   }
+}
+
+/** Counts a group's keys under each of `reservedPrefixes`; undefined if all keys are in database 0, which takes only two lookups. */
+function countReservedKeys(tree: BTree): readonly number[] | undefined {
+  const count = (prefix: Uint8Array): number => tree.rank(prefixEnd(prefix) ?? prefix) - tree.rank(prefix);
+  return count(reservedStart) === 0 ? undefined : reservedPrefixes.map(count);
 }

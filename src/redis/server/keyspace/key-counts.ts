@@ -3,7 +3,7 @@
 import { readsAsDeleted } from '../../../core/record/record.ts';
 import type { KeyEntry } from '../../../node/requests/api/request-outcomes.ts';
 import { clientLimits } from '../../../serving/client-limits.ts';
-import { findDatabase } from '../../command/database.ts';
+import { findDatabase, reservedPrefixes } from '../../command/database.ts';
 
 /** A sample of this many records has a standard error of about 2%. */
 const sampleRecords = 2_000;
@@ -71,4 +71,21 @@ export function getDatabaseCounts(
   const databaseCounts = counts.get(database.index) ?? new KeyCounts();
   counts.set(database.index, databaseCounts);
   return databaseCounts;
+}
+
+/**
+ * A key group holds keys of any database, so this turns its summary into one for each database. `prefixKeyCounts` must be the counts of
+ * `reservedPrefixes`. Any other entry is returned as it is.
+ */
+export function splitByDatabase(entry: KeyEntry): readonly KeyEntry[] {
+  const { groupKeyCount = 0, prefixKeyCounts } = entry;
+  if (prefixKeyCounts === undefined) return [entry];
+  const parts = reservedPrefixes.map((key, index) => ({
+    ...entry,
+    key,
+    groupKeyCount: prefixKeyCounts[index] ?? 0,
+  }));
+  // The name of a group has no database prefix, and so stands for database 0.
+  const unprefixedCount = prefixKeyCounts.reduce((rest, count) => rest - count, groupKeyCount);
+  return [{ ...entry, groupKeyCount: unprefixedCount }, ...parts].filter((part) => part.groupKeyCount > 0);
 }

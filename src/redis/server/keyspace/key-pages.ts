@@ -100,7 +100,10 @@ function filterByDatabase({ server }: Session, entries: readonly KeyEntry[]): re
  */
 export async function* scanKeyPages(
   session: Session,
-  options: Pick<ScanRequest, 'summarizesGroupsAbove' | 'startInGroup' | 'prefix' | 'timeline'> & {
+  options: Pick<
+    ScanRequest,
+    'summarizesGroupsAbove' | 'countedPrefixes' | 'startInGroup' | 'prefix' | 'timeline'
+  > & {
     readonly scope?: 'share' | 'database' | 'all';
     readonly from?: Token;
   } = {},
@@ -117,6 +120,7 @@ export async function* scanKeyPages(
         timeline,
         splitsGroups: true,
         summarizesGroupsAbove,
+        ...(options.countedPrefixes && { countedPrefixes: options.countedPrefixes }),
         ...(startInGroup === undefined ? {} : { startInGroup }),
       }),
     );

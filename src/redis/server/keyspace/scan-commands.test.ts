@@ -5,7 +5,7 @@ import { quorumNotMet } from '../../../../test/support/frontends/memory-node.ts'
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { compareTokens, murmurHash, type Token } from '../../../core/ring/token.ts';
-import { startRedisHarness, type RedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { call, startRedisHarness, type RedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { clientLimits } from '../../../serving/client-limits.ts';
 import { encodeCursor, isCursorAfter, decodeCursor } from './scan-cursor.ts';
 
@@ -158,6 +158,25 @@ test('DBSIZE counts the keys of a large key group without listing them', async (
   assert.equal(await harness.call('DBSIZE'), ':1503\r\n');
   // `INFO` still counts the expired key of the large group, since no command has accessed it.
   assert.match(await harness.call('INFO', 'keyspace'), /db0:keys=1504,/);
+});
+
+test('INFO counts the keys of a large key group in their own databases', async (context) => {
+  const client = await (await startRedisHarness(context, { groups: ['{}', 'bull:'] })).connect();
+  for (const [database, prefix, count] of [
+    [3, 'asynq:{default}:', 1_200],
+    [0, 'other:{default}:', 2],
+    [12, 'bull:', 1_100],
+  ] as const) {
+    await call(client, `SELECT ${database}`);
+    await call(
+      client,
+      `MSET ${Array.from({ length: count }, (_, number) => `${prefix}${number} x`).join(' ')}`,
+    );
+  }
+  for (const request of ['INFO keyspace', 'INFO']) {
+    const counts = String(await call(client, request)).match(/db\d+:keys=\d+/g);
+    assert.deepEqual(counts, ['db0:keys=2', 'db3:keys=1200', 'db12:keys=1100'], request);
+  }
 });
 
 test('RANDOMKEY can return any key of a key group, however large the group is', async (context) => {
