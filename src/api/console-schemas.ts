@@ -136,6 +136,7 @@ export const cachesSchema = z.object({
         bytes: z.number(),
         used_bytes: z.number().nullable(),
         gone_before_ms: z.number().nullable(),
+        warning: z.string().optional().describe('why the size limit does not bound the cache'),
       }),
     )
     .default([]),

@@ -3,7 +3,7 @@
  * defaults are also applied here, because the checks depend on them.
  */
 
-import { validateCaches } from '../core/caches/cache-limits.ts';
+import { explainUnevictable, validateCaches } from '../core/caches/cache-limits.ts';
 import {
   defaultQuorum,
   defaultTiming,
@@ -189,6 +189,8 @@ export function collectWarnings(file: NodesFile): string[] {
     );
   }
   for (const { prefix } of file.caches ?? []) {
+    const reason = explainUnevictable(prefix, file.groups ?? []);
+    if (reason !== undefined) warnings.push(`the cache ${JSON.stringify(prefix)} evicts nothing: ${reason}`);
     if (!prefix.endsWith('*')) continue;
     const suggestedPrefix = JSON.stringify(prefix.slice(0, -1));
     warnings.push(

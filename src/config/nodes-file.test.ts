@@ -310,6 +310,13 @@ test('numbers, true and false may stand in quotation marks', () => {
   assert.match(refusalOf({ r: '' }), /r is "", but must be an integer/);
 });
 
+test('a cache that can evict nothing is allowed with a warning, so that its node still starts', () => {
+  for (const prefix of ['{user', '{shop}:page:', '@db3/bull:', '@db0/']) {
+    const { warnings } = read({ caches: { [prefix]: '2 GB' }, groups: ['{}', 'bull:'] });
+    assert.match(warnings.join(), /the cache ".*" evicts nothing/);
+  }
+});
+
 test('a cache whose keys would begin with a star is allowed with a warning', () => {
   assert.match(read({ caches: { 'cache:*': '2 GB' } }).warnings.join(), /use "cache:" to match all keys/);
 });

@@ -120,6 +120,14 @@ export const cacheMutations: readonly Mutation[] = [
     tests: ofTrimmer,
   },
   {
+    name: 'cache-evicts-tag-groups',
+    guarantee: 'a cache evicts no key outside its prefix',
+    file: 'src/node/caches/cache-trimmer.ts',
+    find: 'this.#explainUnevictable(prefix) === undefined ? (ages[index] ?? null) : null',
+    replace: 'ages[index] ?? null',
+    tests: ofTrimmer,
+  },
+  {
     name: 'running-write-is-reported',
     guarantee: 'a plain write is reported to the nodes that are interested when it ends',
     file: 'src/node/requests/coordinator/coordinator.ts',

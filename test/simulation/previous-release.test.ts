@@ -3,10 +3,12 @@
  * disk, until the cluster is upgraded and its compatibility level rises.
  */
 
+import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { after, before, describe, test } from 'node:test';
 
 import type { OtherRelease } from '../../src/sim/other-release.ts';
+import { bytes, second, withSimCluster } from '../support/node/sim-harness.ts';
 import { loadPreviousRelease, withoutRelease } from '../support/releases/previous-release.ts';
 import { consensusPaths, runMixedVersionSeeds, upgradePlan } from '../support/releases/mixed-seeds.ts';
 import { lastRelease } from '../support/releases/release-list.ts';
@@ -45,6 +47,23 @@ describe(`beside ${lastRelease.commit}`, { skip: withoutRelease(lastRelease) }, 
       });
     });
   }
+
+  test('one upgraded node keeps the last release from evicting keys outside a cache', async () => {
+    const options = { earlierRelease: nodes, groups: ['{}'], caches: [{ prefix: '{user', bytes: 100 }] };
+    const key = bytes('cart:{user1}');
+    let hasRun = false;
+    // The first member raises the cutoffs.
+    const isWanted = (areEarlier: readonly boolean[]): boolean => areEarlier.join() === 'true,true,false';
+    for (let seed = 1; !hasRun; seed++) {
+      await withSimCluster({ ...options, seed }, async (harness) => {
+        hasRun = isWanted(harness.cluster.nodes.map(({ runsEarlierRelease }) => runsEarlierRelease));
+        if (!hasRun) return;
+        await harness.node(3).put({ key, value: bytes('x'.repeat(1_000)) });
+        await harness.world.sleep(30 * second);
+        assert.equal((await harness.node(3).get({ key })).kind, 'found');
+      });
+    }
+  });
 
   test('nodes with workers keep their guarantees during an upgrade', async () => {
     for (let [seed, runCount] = [firstSeed, 0]; runCount < seeds; seed++) {

@@ -40,9 +40,7 @@ test('a cache that looks like a pattern, a quotation or two caches gets a warnin
   );
 });
 
-test("a cache under @db0/, or the plan's template as it is printed, gets a warning", () => {
-  for (const prefix of ['@db0/', '@db0/cache:'])
-    assert.match(cachePrefixWarnings([prefix]).join(), /limits nothing/);
+test("the plan's template as it is printed gets a warning", () => {
   assert.match(cachePrefixWarnings(['<prefix>']).join(), /a literal <prefix>/);
   assert.deepEqual(cachePrefixWarnings(['@db2/', '@db10/cache:']), []);
 });

@@ -105,13 +105,11 @@ async function settings({
 }
 
 /**
- * Warns about cache prefixes that contain a wildcard, a quote, a placeholder, or `=` and a size, or that start with `@db0/`. Prefixes are
- * matched literally, so such a prefix would probably match no keys, and its limit would have no effect.
+ * Warns about cache prefixes that contain a wildcard, a quote, a placeholder, or `=` and a size. Prefixes are matched literally, so
+ * such a prefix would probably match no keys, and its limit would have no effect.
  */
 export function cachePrefixWarnings(prefixes: readonly string[]): readonly string[] {
   return prefixes.flatMap((prefix) => {
-    if (prefix.startsWith('@db0/'))
-      return `The cache prefix ${prefix} limits nothing: the keys of database 0 are stored without @db0/. Give the application's own prefixes, as in cache:=2GB.`;
     const [suspicious] = /[*"']|<prefix>|=\s*\d/.exec(prefix) ?? [];
     if (suspicious === undefined) return [];
     return `The cache prefix ${prefix} matches only keys with a literal ${suspicious} in them. Give plain prefixes, as in cache:=2GB,page:=500MB.`;

@@ -102,6 +102,7 @@ async function status(given: InspectOptions & JsonOptions, command: Command): Pr
   const warnings = [
     ...memoryWarnings(traffic?.nodes ?? []),
     ...redisFileWarnings(survey, options),
+    ...new Set(rows.flatMap(({ storage }) => storage?.caches.flatMap(({ warning }) => warning ?? []) ?? [])),
     ...problems.warnings,
   ];
   const formatCommand = (...args: readonly string[]): string =>

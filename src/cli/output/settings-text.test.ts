@@ -76,10 +76,12 @@ test('each cache is shown with its size and its eviction cutoff', () => {
   const caches = [
     { prefix: 'cache:', bytes: 2e9, used_bytes: 1_934_567_890, gone_before_ms: 1_797_764_919_169 },
     { prefix: 'page:', bytes: 500_000, used_bytes: null, gone_before_ms: null },
+    { prefix: '{a', bytes: 1024, used_bytes: null, gone_before_ms: null, warning: 'It evicts nothing.' },
   ];
   assert.deepEqual(formatCaches({ caches }).split('\n'), [
     'Keys under cache: are limited to 1.86 GiB in total (now 1.8 GiB); keys last used before 2026-12-20T11:08:39.169Z were evicted.',
     'Keys under page: are limited to 488 KiB in total.',
+    'Keys under {a are limited to 1 KiB in total. It evicts nothing.',
   ]);
   assert.equal(formatCaches({ caches: [] }), '');
 });

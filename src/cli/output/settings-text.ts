@@ -34,12 +34,12 @@ export function formatRemovedPrefixes(before: ClusterSettingsPage, after: Cluste
 /** Formats one line per cache; empty if there are no caches. */
 export function formatCaches({ caches }: Pick<RouteReply<'GET /debug/persist'>, 'caches'>): string {
   return caches
-    .map(({ prefix, bytes, used_bytes: usedBytes, gone_before_ms: cutoffMs }) => {
+    .map(({ prefix, bytes, used_bytes: usedBytes, gone_before_ms: cutoffMs, warning }) => {
       const subject = prefix === '' ? 'All keys' : `Keys under ${prefix}`;
       const usage = usedBytes === null ? '' : ` (now ${formatSize(usedBytes)})`;
       const eviction =
         cutoffMs === null ? '' : `; keys last used before ${new Date(cutoffMs).toISOString()} were evicted`;
-      return `${subject} are limited to ${formatSize(bytes)} in total${usage}${eviction}.`;
+      return `${subject} are limited to ${formatSize(bytes)} in total${usage}${eviction}.${warning === undefined ? '' : ` ${warning}`}`;
     })
     .join('\n');
 }

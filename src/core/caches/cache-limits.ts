@@ -3,6 +3,7 @@
  * (docs/internals/consensus.md#caches).
  */
 
+import { hashTagGroupName, withoutDatabase } from '../groups/named-groups.ts';
 import type { SiblingPrefix } from '../siblings/sibling-keys.ts';
 
 export interface CacheLimit {
@@ -56,11 +57,31 @@ export function validateCaches(
     const sibling = siblings.find((candidate) => prefixesOverlap(prefix, candidate.prefix));
     if (sibling !== undefined)
       return `${quotedPrefix} has keys under ${JSON.stringify(sibling.prefix)}, which keep siblings and must not be evicted`;
-    const group = groups.find((candidate) => candidate !== '{}' && prefix.startsWith(candidate));
-    if (group !== undefined)
-      return `${quotedPrefix} has keys of the group ${JSON.stringify(group)}; a group is stored as one value, so its keys cannot be evicted separately`;
+    const groupProblem = explainPrefixGroup(prefix, groups);
+    if (groupProblem !== undefined) return `${quotedPrefix} can evict nothing: ${groupProblem}`;
   }
   return undefined;
+}
+
+/**
+ * Returns the reason why a cache can evict nothing; undefined if it can evict. New settings with such a cache are refused, but it is no
+ * error in `validateCaches`, so that a node that has one still starts.
+ *
+ * A cutoff applies to records by their names, and a group's record has the name of the group. So the cache `{user` would match the record
+ * `{user1}`, which also holds `cart:{user1}` of every database. The cache `{user1}:page:` would match no record.
+ */
+export function explainUnevictable(prefix: string, groups: readonly string[]): string | undefined {
+  if (prefix.startsWith('@db0/')) return 'the keys of database 0 are stored without @db0/';
+  // As in `findHashTag`, only the first brace can open a tag, and `{}` is none.
+  if (groups.includes(hashTagGroupName) && /^[^{]*\{(?!\})/.test(prefix))
+    return 'its keys have a {tag}, and are stored as one value with all other keys that have the same tag, in any database';
+  return explainPrefixGroup(withoutDatabase(prefix), groups);
+}
+
+function explainPrefixGroup(prefix: string, groups: readonly string[]): string | undefined {
+  const group = groups.find((name) => name !== hashTagGroupName && prefix.startsWith(name));
+  if (group === undefined) return undefined;
+  return `its keys are in the group ${JSON.stringify(group)}, which is stored as one value`;
 }
 
 function prefixesOverlap(left: string, right: string): boolean {

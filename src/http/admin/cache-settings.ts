@@ -1,6 +1,6 @@
 /** Reports and changes the size limits of the cluster's caches. */
 
-import type { CacheLimit } from '../../core/caches/cache-limits.ts';
+import { explainUnevictable, type CacheLimit } from '../../core/caches/cache-limits.ts';
 import { badRequest } from '../../core/errors.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 
@@ -12,6 +12,22 @@ export async function setCacheLimits(node: NodeApi, limits: readonly CacheLimit[
   return cachesJson(node);
 }
 
+/** Throws `BAD_REQUEST` if a new key group would keep a cache from evicting. A group can never be removed. */
+export function checkGroupsSpareCaches(
+  node: NodeApi,
+  groups: readonly string[],
+  limits: readonly CacheLimit[] = node.caches?.settings.caches ?? [],
+): void {
+  for (const { prefix } of limits) {
+    const reason = explainUnevictable(prefix, groups);
+    if (reason === undefined || explainUnevictable(prefix, node.members.settings.groups) !== undefined)
+      continue;
+    throw badRequest(
+      `with these key groups, the cache ${JSON.stringify(prefix)} could evict nothing: ${reason}. Remove that cache first`,
+    );
+  }
+}
+
 /**
  * The limits, usage and evictions of the caches, as JSON. Sizes are cluster-wide totals that include each key once, regardless of
  * replication.
@@ -19,11 +35,12 @@ export async function setCacheLimits(node: NodeApi, limits: readonly CacheLimit[
 export function cachesJson(node: NodeApi): object {
   const { caches = [], goneKeys: evictedKeys = 0, evictedBytes = 0 } = node.caches?.status() ?? {};
   return {
-    caches: caches.map(({ prefix, bytes, usedBytes, cutoffMs }) => ({
+    caches: caches.map(({ prefix, bytes, usedBytes, cutoffMs, warning }) => ({
       prefix,
       bytes,
       used_bytes: usedBytes ?? null,
       gone_before_ms: cutoffMs === 0 ? null : cutoffMs,
+      warning,
     })),
     evicted_keys: evictedKeys,
     evicted_bytes: evictedBytes,

@@ -267,3 +267,24 @@ test('a node without a certificate does not join a cluster that needs one', asyn
   const withOne = { members: [n4], has_certificate: true };
   assert.equal((await request(harness, 'POST', '/cluster/members', withOne)).status, 202);
 });
+
+test('a key group that would keep a cache from evicting is refused, unless that cache evicts nothing already', async (t) => {
+  const harness = await startHarness(t);
+  const caches = ['@db3/page:', '{user', '@db0/'].map((prefix) => ({ prefix, bytes: 1_000 }));
+  harness.node.caches = {
+    settings: { caches, setAtMs: 0 },
+    status: () => ({ caches: [], goneKeys: 0, evictedBytes: 0, localEvictedKeys: 0 }),
+    set: () => assert.fail('the caches must not change'),
+  };
+  const change = (body: object): Promise<Reply> => request(harness, 'POST', '/cluster/settings', body);
+  for (const body of [
+    { groups: ['page:'] },
+    { groups: ['{}'] },
+    { groups: ['bull:'], caches: { 'bull:a': 9 } },
+  ]) {
+    const refused = await change(body);
+    assert.equal(refused.status, 400);
+    assert.match(refused.body.message, /could evict nothing/);
+  }
+  assert.deepEqual((await change({ groups: ['bull:'] })).body.settings.groups, ['bull:']);
+});

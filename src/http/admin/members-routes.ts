@@ -28,7 +28,7 @@ import { countReplicas } from '../../core/cluster/replication-factor.ts';
 import type { MembersApi, MemberStatus, NodeApi, RemovedMember } from '../../node/node-api.ts';
 import { cachesSchema } from '../../api/caches-schema.ts';
 import { siblingListSchema, siblingsToJson } from '../../api/siblings-schema.ts';
-import { setCacheLimits } from './cache-settings.ts';
+import { checkGroupsSpareCaches, setCacheLimits } from './cache-settings.ts';
 import { emptyBodySchema } from '../validate-input.ts';
 import { integerSchema } from '../../api/integer-schema.ts';
 import type { ClientReply } from '../connection/client-reply.ts';
@@ -165,6 +165,8 @@ export function membersRoutes({
       settingsSchema,
       ({ body: { caches, homes, accept_loss: acceptLoss = false, ...clusterSettings }, exchange }) =>
         replyToChange(exchange, async () => {
+          if (clusterSettings.groups !== undefined)
+            checkGroupsSpareCaches(node, clusterSettings.groups, caches);
           if (Object.keys(clusterSettings).length > 0) await members.set(clusterSettings);
           if (homes !== undefined)
             await members.regions.moveKeys(new Map(Object.entries(homes)), { acceptLoss });

@@ -184,6 +184,68 @@ test('in a cache of all keys a queue is never evicted, and keys that share a tag
     assert.deepEqual(await Promise.all(left), [1, 1, 0, 0, 0]);
   }));
 
+const warningsOf = ({ cluster }: SimHarness): readonly string[] => [
+  ...new Set(
+    cluster.nodes.flatMap(
+      ({ cacheTrimmer }) => cacheTrimmer?.status().caches.flatMap(({ warning }) => warning ?? []) ?? [],
+    ),
+  ),
+];
+
+test('a cache that matches the records of hash tags evicts nothing, says so, and cannot be set again', () =>
+  withSimCluster({ caches: [{ prefix: '{user', bytes: 2_000 }], groups: ['{}'] }, async (harness) => {
+    for (const name of ['@db3/cart:{user1}', '{user1}:page']) await write(harness, name, 3);
+    await harness.world.sleep(15 * second);
+    assert.equal(await found(harness, '@db3/cart:{user1}', 3), 3);
+    assert.match(
+      warningsOf(harness).join('\n'),
+      /^The cache "\{user" evicts nothing: its keys have a \{tag\}.*$/,
+    );
+    await assert.rejects(
+      async () => await harness.machine(2).cacheTrimmer?.set([{ prefix: '{user', bytes: 9_000 }]),
+      /"\{user" can evict nothing/,
+    );
+  }));
+
+test('a cache stops at its cutoff once groups are enabled, and older keys still migrate into their groups [slow]', () =>
+  withSimCluster({ caches: [{ prefix: '{user', bytes: 2_000 }], groups: [] }, async (harness) => {
+    const { world } = harness;
+    const cutoffMs = (): number | undefined => harness.machine(1).cacheTrimmer?.status().caches[0]?.cutoffMs;
+    await write(harness, 'cart:{user1}', 5);
+    await write(harness, '{user1}:old', 5);
+    await world.sleep(15 * second);
+    const left = await found(harness, '{user1}:old', 5);
+    const before = cutoffMs();
+    assert.ok(left < 5);
+    await harness.node(1).members.set({ groups: ['{}'] });
+    await write(harness, '{user1}:new', 5);
+    await world.sleep(60 * second);
+    const counts = ['cart:{user1}', '{user1}:new', '{user1}:old'].map((name) => found(harness, name, 5));
+    assert.deepEqual(await Promise.all(counts), [5, 5, left]);
+    assert.equal(cutoffMs(), before);
+    assert.deepEqual(harness.node(1).members.settings.wholeGroups, ['{}']);
+  }));
+
+test('a cache is named for as long as it has keys with a hash tag [slow]', () =>
+  withSimCluster(
+    { caches: ['@db1/', 'page:'].map((prefix) => ({ prefix, bytes: 50_000 })), groups: ['{}'] },
+    async (harness) => {
+      const key = bytes('@db1/product:{"id":7}');
+      // These groups fill several pages of the search.
+      for (let index = 0; index < 150; index++) await write(harness, `cart:{${index}}`, 1);
+      await write(harness, 'page:', 1);
+      await harness.node(1).put({ key, value });
+      await harness.world.sleep(45 * second);
+      for (let look = 0; look < 4; look++) {
+        assert.match(warningsOf(harness).join('\n'), /^The cache "@db1\/" has keys with a \{tag\}.*$/);
+        await harness.world.sleep(10 * second);
+      }
+      await harness.node(1).delete({ key });
+      await harness.world.sleep(60 * second);
+      assert.deepEqual(warningsOf(harness), []);
+    },
+  ));
+
 test('a read waits while only some replicas know that its key is evicted [slow]', () =>
   withSimCluster({ caches: [{ prefix: 'cache:', bytes: 20_000 }] }, async (harness) => {
     const { world } = harness;

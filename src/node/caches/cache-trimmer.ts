@@ -14,6 +14,7 @@
 
 import { findCutoffAge, totalBytes, mergeBins, type AgeBin } from '../../core/caches/age-histogram.ts';
 import {
+  explainUnevictable,
   validateCaches,
   type CacheCutoff,
   type CacheLimit,
@@ -21,6 +22,7 @@ import {
 } from '../../core/caches/cache-limits.ts';
 import type { Timing } from '../../core/config.ts';
 import { badRequest, errorMessageOf } from '../../core/errors.ts';
+import { hashTagGroupName } from '../../core/groups/named-groups.ts';
 import { keyBytes, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { ClusterRecord } from '../../core/cluster/cluster-record.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -31,11 +33,12 @@ import type { NodeApi } from '../node-api.ts';
 import { InternalChannel } from '../pubsub/internal-channel.ts';
 import { futureRate } from '../peers/clock/clock-start.ts';
 import type { CachesApi, CachesStatus } from './caches-api.ts';
+import { TaggedKeySearch } from './tagged-key-search.ts';
 
 export interface CacheTrimmerOptions {
   readonly node: Pick<
     NodeApi,
-    'id' | 'members' | 'peers' | 'messages' | 'wallNow' | 'timestampNow' | 'ring' | 'tasks'
+    'id' | 'members' | 'peers' | 'messages' | 'wallNow' | 'timestampNow' | 'ring' | 'tasks' | 'scan'
   >;
   readonly caches: StoreCaches;
   readonly timing: Timing;
@@ -63,7 +66,10 @@ interface CacheReport {
     /** Version of the cluster record that determined which partitions the node counted. */
     readonly version: number;
     readonly agoMs: number;
-    /** Each cache's histogram of bytes by age; null while the node is still identifying the existing keys of that cache. */
+    /**
+     * Each cache's histogram of bytes by age; null while the node is still identifying the existing keys of that cache, or if the cache must
+     * not evict. One null keeps the collecting member from raising the cache's cutoff, whichever release that member runs.
+     */
     readonly ages: readonly (readonly AgeBin[] | null)[];
   };
 }
@@ -95,6 +101,7 @@ const reportAgeMsMax = 15_000;
 export class CacheTrimmer implements CachesApi {
   readonly #options: CacheTrimmerOptions;
   readonly #task: BackgroundTask;
+  readonly #taggedKeys: TaggedKeySearch;
   readonly #reports = new Map<string, ReceivedReport>();
   #unsubscribe: (() => void) | undefined;
   /** The size in bytes of each cache after its last check, by prefix. */
@@ -118,6 +125,7 @@ export class CacheTrimmer implements CachesApi {
       iterate,
       errorBackoffMs: idleMs,
     });
+    this.#taggedKeys = new TaggedKeySearch({ ...options, listPrefixes: () => this.#listSearchedPrefixes() });
   }
 
   /** Starts eviction. `initialLimits` lists the caches in the nodes file, which apply until an operator changes the cache settings. */
@@ -126,11 +134,12 @@ export class CacheTrimmer implements CachesApi {
     await caches.applySettings({ caches: initialLimits, setAtMs: 0 });
     this.#unsubscribe = channel.subscribe(node.messages, (report) => this.#onReport(report));
     this.#task.start();
+    this.#taggedKeys.task.start();
   }
 
   async stop(): Promise<void> {
     this.#unsubscribe?.();
-    await this.#task.stop();
+    await Promise.all([this.#task.stop(), this.#taggedKeys.task.stop()]);
   }
 
   get settings(): CacheSettings {
@@ -147,6 +156,11 @@ export class CacheTrimmer implements CachesApi {
     const { node, caches } = this.#options;
     const problem = validateCaches(limits, node.members.settings);
     if (problem !== undefined) throw badRequest(`invalid cache settings: ${problem}`);
+    for (const { prefix } of limits) {
+      const reason = this.#explainUnevictable(prefix);
+      if (reason !== undefined)
+        throw badRequest(`invalid cache settings: ${JSON.stringify(prefix)} can evict nothing: ${reason}`);
+    }
     if (node.members.record.regions !== undefined) {
       throw badRequest(
         'caches are not supported with two regions: the other region would keep the keys that are evicted here',
@@ -168,11 +182,35 @@ export class CacheTrimmer implements CachesApi {
         ...limit,
         usedBytes: totals?.usedBytes[index] ?? undefined,
         cutoffMs: caches.cutoffFor(keyBytes(new TextEncoder().encode(limit.prefix))) ?? 0,
+        warning: this.#formatWarning(limit.prefix),
       })),
       goneKeys,
       evictedBytes,
       localEvictedKeys: this.#reports.get(node.id)?.measured?.goneKeys ?? 0,
     };
+  }
+
+  #explainUnevictable(prefix: string): string | undefined {
+    return explainUnevictable(prefix, this.#options.node.members.settings.groups);
+  }
+
+  #formatWarning(prefix: string): string | undefined {
+    const subject = `The cache ${JSON.stringify(prefix)}`;
+    const reason = this.#explainUnevictable(prefix);
+    if (reason !== undefined)
+      return `${subject} evicts nothing: ${reason}. Remove or replace it with "mini-dynamo settings --caches".`;
+    if (!this.#taggedKeys.hasFound(prefix)) return undefined;
+    return `${subject} has keys with a {tag}, which it neither counts nor evicts. Give those keys a TTL, or names without braces.`;
+  }
+
+  /** The caches that may have keys with a hash tag, if this node is the one to search for them. The cache of all keys evicts those too. */
+  #listSearchedPrefixes(): readonly string[] {
+    const { id, members } = this.#options.node;
+    if (!members.settings.groups.includes(hashTagGroupName) || this.#liveMembers(members.record)[0] !== id)
+      return [];
+    return this.settings.caches
+      .map(({ prefix }) => prefix)
+      .filter((prefix) => prefix !== '' && this.#explainUnevictable(prefix) === undefined);
   }
 
   /** Returns the time before which values belong to the older half of the key's cache; 0 if that cache is less than half full. */
@@ -254,7 +292,9 @@ export class CacheTrimmer implements CachesApi {
       ...rest,
       version: record.version,
       agoMs: Math.max(0, node.timestampNow() - atMs),
-      ages: ages.map((bins) => bins ?? null),
+      ages: limits.map(({ prefix }, index) =>
+        this.#explainUnevictable(prefix) === undefined ? (ages[index] ?? null) : null,
+      ),
     };
     await this.#sendReport(record, measurementReport);
     this.#updateMidpoints(record);

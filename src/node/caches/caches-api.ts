@@ -5,6 +5,8 @@ export interface CacheStatus extends CacheLimit {
   readonly usedBytes: number | undefined;
   /** The eviction cutoff, in wall-clock milliseconds: keys last used before this time are evicted. 0 if there is no cutoff yet. */
   readonly cutoffMs: number;
+  /** Why the size limit does not bound the cache. Only one member knows whether a cache has keys with a hash tag. */
+  readonly warning?: string | undefined;
 }
 
 export interface CachesStatus {
@@ -20,7 +22,7 @@ export interface CachesApi {
   readonly settings: CacheSettings;
   status(): CachesStatus;
   /**
-   * Replaces the cluster-wide cache settings. Rejects with `BAD_REQUEST` if a limit is invalid, or if it would evict nearly all keys of its
+   * Replaces the cluster-wide cache settings. Rejects with `BAD_REQUEST` if a limit is invalid, if its cache can evict nothing, or if it would evict nearly all keys of its
    * cache and has not been confirmed (cache-limit-guard.ts).
    */
   set(limits: readonly CacheLimit[], options?: { readonly isConfirmed?: boolean }): Promise<void>;
