@@ -98,8 +98,8 @@ export const migrationMutations: readonly Mutation[] = [
     name: 'migration-plan-always-names-flushes',
     guarantee: 'a plan says that flushes are refused, even if the server has seen none',
     file: 'src/cli/output/migration-plan-text.ts',
-    find: '...flushAdvice,',
-    replace: '...(plan.flushes.length > 0 ? flushAdvice : []),',
+    find: '...adviseOnFlushes(plan),',
+    replace: '...(plan.flushes.length > 0 ? adviseOnFlushes(plan) : []),',
     tests: ['src/cli/output/migration-plan-text.test.ts'],
   },
   {

@@ -2,10 +2,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { KeyspaceEvents } from '../../redis/server/pubsub/keyspace-events.ts';
+import { KeyScope } from '../../tools/redis-migration/key-scope.ts';
 import type { MigrationPlan } from '../../tools/redis-migration/plan/migration-plan.ts';
 import { formatMigrationPlan, isPlanClear } from './migration-plan-text.ts';
 
 const clear: MigrationPlan = {
+  scope: KeyScope.whole,
+  databases: [0],
+  leftBehind: [],
+  lacksFlushAll: false,
   unsupported: [],
   flushes: [],
   needsMonitor: [],
@@ -48,6 +53,10 @@ test('a finding that leaves the exit code alone still ends the claim that nothin
     { replicationRefusal: 'NOPERM' },
     { eviction: { policy: 'allkeys-lru', bytes: undefined } },
     { eventFlags: 'Ex' },
+    { lacksFlushAll: true },
+    { leftBehind: [{ database: 0, prefix: 'sio:', count: 1 }] },
+    { cluster: { sharedChannels: ['news'] } },
+    { cluster: { renamedChannels: new Map([['__keyevent@0__:del', '__keyevent@3__:del']]) } },
     { unchecked: new Map([['eviction', 'NOPERM']]) },
   ];
   for (const finding of findings) {
@@ -79,4 +88,48 @@ test('the advice sets exactly the event classes that a node supports, and names 
     assert.equal(/SET notify-keyspace-events \W?([\w$]+)/.exec(text)?.[1], isValid ? `E${flag}` : 'E');
     assert.equal(text.includes(`not supported: ${flag}`), !isValid);
   }
+});
+
+const second: MigrationPlan = {
+  ...clear,
+  scope: KeyScope.parse({ db: ['0:3'] }),
+  databases: [3],
+  eventFlags: 'xE',
+  eviction: { policy: 'allkeys-lru', bytes: 2 ** 31 },
+  groups: ['mail:', 'shop:jobs:'],
+  flushes: [{ command: 'FLUSHDB', calls: 1 }],
+  replicationRefusal: 'NOPERM',
+};
+
+test("the commands for an existing cluster keep its settings, and the application's scope", () => {
+  const cache = { prefix: 'page:', bytes: 1_999_999, used_bytes: null, gone_before_ms: null };
+  const cluster = { eventFlags: 'g$K', groups: ['shop:'], caches: [cache] };
+  const text = formatMigrationPlan({ ...second, cluster });
+  for (const command of [
+    "SET notify-keyspace-events 'g$KxE'",
+    "settings --caches 'page:=1999999,@db3/<prefix>=2GiB'",
+    'settings --groups shop:,mail:',
+    "--db 3 --write '' --channels '' --flush --token",
+    'import dump.rdb --db 0:3',
+  ])
+    assert.ok(text.includes(` ${command}\n`), command);
+  assert.match(text, /events of database 0 move to __keyspace@3__/);
+  assert.doesNotMatch(text, /--app-flush|empty prefix/);
+  const withComma = formatMigrationPlan({ ...second, cluster: { caches: [{ ...cache, prefix: 'a,b' }] } });
+  assert.ok(withComma.includes(`--caches '{"a,b":"1999999","@db3/<prefix>":"2GiB"}'`));
+});
+
+test('no command sets what the cluster has already, or what could not be read', () => {
+  for (const cluster of [{}, { eventFlags: 'AKE', groups: ['mail:', 'shop:'] }])
+    assert.doesNotMatch(formatMigrationPlan({ ...second, cluster }), /CONFIG SET|settings --/);
+});
+
+test('an application that shares its database is advised no flush, and a user for its prefixes only', () => {
+  const plan = { ...second, scope: KeyScope.parse({ db: ['0:3'], prefix: ['shop:'] }), cluster: {} };
+  assert.doesNotMatch(formatMigrationPlan(plan), /-flush/);
+  const needsMonitor = [{ command: 'CLIENT LIST', calls: 1 }];
+  assert.match(
+    formatMigrationPlan({ ...plan, flushes: [], needsMonitor }),
+    /--db 3 --write shop: --channels '' --monitor/,
+  );
 });

@@ -5,8 +5,8 @@ import { escapeControls } from '../../core/text/quote-text.ts';
 import { formatCommandLine } from '../../program/command-line.ts';
 import { describeShard, toShardJson } from '../../tools/redis-migration/cluster-shard.ts';
 import { scopeAdvice } from '../../tools/redis-migration/collisions.ts';
+import type { LeftKeys } from '../../tools/redis-migration/plan/left-behind.ts';
 import type { MigrationPlan } from '../../tools/redis-migration/plan/migration-plan.ts';
-import { defaultGroups } from '../../tools/redis-migration/plan/queue-groups.ts';
 import { followAclRules } from '../../tools/redis-migration/plan/source-settings.ts';
 import type { UsedCommand } from '../../tools/redis-migration/plan/used-commands.ts';
 import { decodeKeyId, formatKey, formatKeyId, toKeyJson } from '../../tools/redis-migration/store-keys.ts';
@@ -14,11 +14,13 @@ import {
   adviseOnAdminCommands,
   adviseOnEvents,
   adviseOnEviction,
+  adviseOnFlushes,
+  adviseOnGroups,
   adviseOnPermissions,
-  flushAdvice,
 } from './migration-advice.ts';
 
-const listedCollisionsMax = 1_000;
+/** Maximum number of colliding keys or channels in a list. */
+const listedNamesMax = 1_000;
 
 /**
  * Whether all commands and keys were read, and would move. This decides the exit code. The other findings do not, since they may be
@@ -39,6 +41,7 @@ export function formatMigrationPlan(plan: MigrationPlan): string {
     ...formatSource(plan),
     ...formatCommands(plan),
     ...formatSettings(plan),
+    ...formatChannels(plan),
     ...formatData(plan),
   ];
   const formatReason = ([subject, reason]: readonly [string, string]): string => `${subject}: ${reason}`;
@@ -57,7 +60,7 @@ export function formatMigrationPlan(plan: MigrationPlan): string {
     ...findings,
     ...formatQueues(plan),
     ...unknowns,
-    ...flushAdvice,
+    ...adviseOnFlushes(plan),
     '',
     `${plan.scannedCount} keys checked.${verdict || ' Found nothing that would not move.'}`,
   ].join('\n');
@@ -72,6 +75,16 @@ export function toMigrationPlanJson(plan: MigrationPlan): object {
     needs_admin: plan.needsAdmin,
     eviction: plan.eviction ?? null,
     keyspace_events: plan.eventFlags ?? null,
+    shared_channels: plan.cluster?.sharedChannels?.slice(0, listedNamesMax) ?? null,
+    renamed_channels:
+      plan.cluster?.renamedChannels === undefined
+        ? null
+        : Array.from(plan.cluster.renamedChannels, ([channel, name]) => ({ channel, new_name: name })).slice(
+            0,
+            listedNamesMax,
+          ),
+    left_behind: plan.leftBehind.map(({ database, prefix = null, count }) => ({ database, prefix, count })),
+    lacks_flushall: plan.lacksFlushAll,
     replica_of: plan.replicaOf ?? null,
     replication_refusal: plan.replicationRefusal ?? null,
     shard: toShardJson(plan.shard),
@@ -79,7 +92,7 @@ export function toMigrationPlanJson(plan: MigrationPlan): object {
     refused_count: plan.refusedCount,
     refused: Array.from(plan.refused, ([keyId, reason]) => ({ ...toKeyJson(decodeKeyId(keyId)), reason })),
     collision_count: plan.collisions?.length ?? null,
-    collisions: plan.collisions?.slice(0, listedCollisionsMax).map(toKeyJson) ?? null,
+    collisions: plan.collisions?.slice(0, listedNamesMax).map(toKeyJson) ?? null,
     groups: plan.groups,
     ungrouped: Array.from(plan.ungrouped, ([prefix, reason]) => ({ prefix, reason })),
     unread: Array.from(plan.unread, ([subject, reason]) => ({ subject, reason })),
@@ -87,9 +100,16 @@ export function toMigrationPlanJson(plan: MigrationPlan): object {
   };
 }
 
-function formatSource({ shard, replicaOf, replicationRefusal }: MigrationPlan): readonly string[] {
+function formatSource(plan: MigrationPlan): readonly string[] {
+  const { shard, replicaOf, replicationRefusal, scope } = plan;
   return [
-    ...(shard === undefined ? [] : [describeShard(shard), '']),
+    ...(shard === undefined
+      ? []
+      : [
+          describeShard(shard),
+          'For a rollback, pipe the same file into every master, and ignore the errors MOVED and EXECABORT.',
+          '',
+        ]),
     ...formatSection(
       'The server is a replica of',
       replicaOf === undefined ? [] : [replicaOf],
@@ -100,7 +120,12 @@ function formatSource({ shard, replicaOf, replicationRefusal }: MigrationPlan): 
       replicationRefusal === undefined ? [] : [replicationRefusal],
       `follow needs a user with the ACL rules ${followAclRules}`,
       'Without one, the downtime is longer: stop the writers, save a snapshot, and run:',
-      `  ${formatCommandLine('import', 'dump.rdb')}`,
+      `  ${formatCommandLine('import', 'dump.rdb', ...scope.toArguments())}`,
+    ),
+    ...formatSection(
+      'The server has disabled',
+      plan.lacksFlushAll && scope.isWhole ? ['FLUSHALL'] : [],
+      `A rollback would leave deleted keys alive. Give its export every database of the application: ${plan.databases.map((database) => `--db ${database}`).join(' ')}.`,
     ),
   ];
 }
@@ -125,18 +150,42 @@ function formatCommands(plan: MigrationPlan): readonly string[] {
   ];
 }
 
-function formatSettings({ eventFlags, eviction }: MigrationPlan): readonly string[] {
+function formatSettings(plan: MigrationPlan): readonly string[] {
+  const { eventFlags, eviction } = plan;
   return [
     ...(eventFlags === undefined
       ? []
       : formatSection(
           'Keyspace events',
           [`notify-keyspace-events ${eventFlags}`],
-          ...adviseOnEvents(eventFlags),
+          ...adviseOnEvents(eventFlags, plan),
         )),
     ...(eviction === undefined
       ? []
-      : formatSection('Eviction', [`maxmemory-policy ${eviction.policy}`], ...adviseOnEviction(eviction))),
+      : formatSection(
+          'Eviction',
+          [`maxmemory-policy ${eviction.policy}`],
+          ...adviseOnEviction(eviction, plan),
+        )),
+  ];
+}
+
+function formatChannels({
+  cluster: { sharedChannels = [], renamedChannels = new Map() } = {},
+}: MigrationPlan): readonly string[] {
+  return [
+    ...formatSection(
+      'Channels that have subscribers in the cluster too',
+      formatFirst(sharedChannels, (name) => JSON.stringify(name)),
+      "All databases share their channels, so each application would get the other's messages. Give this one a channel prefix of its own.",
+    ),
+    ...formatSection(
+      'Subscriptions to a database that gets another number',
+      formatFirst([...renamedChannels], (names) =>
+        names.map((name) => JSON.stringify(name)).join(' becomes '),
+      ),
+      'Under the old name, the application would get the events of another database instead of its own.',
+    ),
   ];
 }
 
@@ -155,30 +204,24 @@ function formatData(plan: MigrationPlan): readonly string[] {
     ]),
     ...formatSection(
       'Keys that the cluster has too, with another value',
-      [
-        ...collisions.slice(0, listedCollisionsMax).map(formatKey),
-        ...(collisions.length > listedCollisionsMax
-          ? [`and ${collisions.length - listedCollisionsMax} more`]
-          : []),
-      ],
+      formatFirst(collisions, formatKey),
       scopeAdvice,
+    ),
+    ...formatSection(
+      'Keys that the scope leaves behind',
+      plan.leftBehind.map(formatLeftKeys),
+      'If the application uses any of them, add --db or --prefix.',
     ),
   ];
 }
 
 /** These sections are no findings: a queue moves with or without a group. */
 function formatQueues(plan: MigrationPlan): readonly string[] {
-  const groups = [...defaultGroups, ...plan.groups];
-  const groupList = groups.every((name) => /^[^\s,;]+$/.test(name) && escapeControls(name) === name)
-    ? groups.join(',')
-    : escapeControls(JSON.stringify(groups));
   return [
     ...formatSection(
       'Prefixes that hold only BullMQ queues',
       plan.groups.map((group) => JSON.stringify(group)),
-      'A queue is faster in a key group. But a group lives on N nodes however large the cluster is, cannot be a cache, and is left only by',
-      '"restore --merge" into a new cluster. To add the groups to a cluster from init, run this before you copy:',
-      `  ${formatCommandLine('settings', '--groups', groupList)}`,
+      ...adviseOnGroups(plan),
     ),
     ...formatSection(
       'BullMQ queues for which no key group is proposed',
@@ -195,6 +238,16 @@ function formatSection(
   return rows.length === 0
     ? []
     : [`${title}:`, ...rows.map((row) => `  ${escapeControls(row)}`), ...notes, ''];
+}
+
+function formatFirst<Item>(items: readonly Item[], format: (item: Item) => string): readonly string[] {
+  const rest = items.length > listedNamesMax ? [`and ${items.length - listedNamesMax} more`] : [];
+  return [...items.slice(0, listedNamesMax).map((item) => format(item)), ...rest];
+}
+
+function formatLeftKeys({ database, prefix, count }: LeftKeys): string {
+  const name = prefix === undefined ? 'other names in ' : prefix && `${JSON.stringify(prefix)} in `;
+  return `${name}database ${database}: ${pluralize(count, 'key')}`;
 }
 
 function formatCalls({ command, calls }: UsedCommand): string {

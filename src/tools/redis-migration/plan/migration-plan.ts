@@ -9,9 +9,11 @@ import { passwordVariable } from '../redis-url.ts';
 import { RedisError } from '../resp.ts';
 import { countKeys, parseInfo } from '../server-state.ts';
 import { encodeKeyId, type RedisKey } from '../store-keys.ts';
+import { LeftBehindCounter, type LeftKeys } from './left-behind.ts';
 import { PacedReader, type Pacing } from './paced-reader.ts';
 import { chooseQueueGroups, recognizeQueue, type QueueGroups } from './queue-groups.ts';
 import { findRefusedKeys } from './refused-keys.ts';
+import type { SharedState } from './shared-state.ts';
 import { readSourceSettings, type SourceSettings } from './source-settings.ts';
 import { findRefusedCommands, type RefusedCommands } from './used-commands.ts';
 
@@ -19,6 +21,10 @@ import { findRefusedCommands, type RefusedCommands } from './used-commands.ts';
 const listedKeysMax = 1_000;
 
 export interface MigrationPlan extends RefusedCommands, QueueGroups, SourceSettings {
+  readonly scope: KeyScope;
+  /** The cluster's numbers of the databases that the application uses. */
+  readonly databases: readonly number[];
+  readonly leftBehind: readonly LeftKeys[];
   /** Without the built-in modules, which show in the commands and keys if they are used. */
   readonly modules: readonly string[];
   readonly scannedCount: number;
@@ -27,6 +33,8 @@ export interface MigrationPlan extends RefusedCommands, QueueGroups, SourceSetti
   readonly refused: ReadonlyMap<string, string>;
   /** The keys that the cluster has too, with another value (collisions.ts). Absent if no cluster was compared. */
   readonly collisions?: readonly RedisKey[];
+  /** Absent if there is no cluster yet. */
+  readonly cluster?: SharedState;
   /** What could not be read, each with the reason. */
   readonly unread: ReadonlyMap<string, string>;
 }
@@ -56,9 +64,11 @@ export async function planMigration(
   const databases = serverDatabases.filter((database) => scope.toClusterDatabase(database) !== undefined);
   const refused = new Map<string, string>();
   const queues = new Set<string>();
+  const leftBehind = new LeftBehindCounter(scope);
   let [scannedCount, refusedCount] = [0, 0];
   for await (const page of reader.scan(databases)) {
     const keys = page.flatMap((key) => scope.toClusterKey(key) ?? []);
+    for (const key of page) if (scope.toClusterKey(key) === undefined) leftBehind.add(key);
     for (const [key, reason] of await findRefusedKeys(reader, keys)) {
       if (!refused.has(encodeKeyId(key))) refusedCount++;
       if (refused.size < listedKeysMax) refused.set(encodeKeyId(key), reason);
@@ -72,11 +82,15 @@ export async function planMigration(
     else pacing.task.show(() => text);
   }
   const groups = await chooseQueueGroups(reader, databases, queues);
+  const usedDatabases = [...keyCounts.keys()].filter((database) => database < databaseCount);
   return {
     ...commands,
     ...groups,
     ...settings,
     unchecked: new Map([...settings.unchecked, ...commands.unchecked]),
+    scope,
+    databases: [...(scope.databases?.values() ?? (usedDatabases.length === 0 ? [0] : usedDatabases))],
+    leftBehind: leftBehind.list(keyCounts),
     modules,
     scannedCount,
     refusedCount,

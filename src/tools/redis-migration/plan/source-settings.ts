@@ -42,6 +42,8 @@ export interface SourceSettings {
   readonly replicaOf: string | undefined;
   /** Why `follow` could not replicate with the same login. */
   readonly replicationRefusal: string | undefined;
+  /** Whether `FLUSHALL` is disabled, with which a rollback without a scope begins. */
+  readonly lacksFlushAll: boolean;
   readonly eviction: Eviction | undefined;
   /** The value of `notify-keyspace-events`, if it enables any event. */
   readonly eventFlags: string | undefined;
@@ -87,6 +89,7 @@ export async function readSourceSettings(
         ? undefined
         : `${fields.get('master_host') ?? '?'}:${fields.get('master_port') ?? '?'}`,
     replicationRefusal: await findReplicationRefusal(source, user),
+    lacksFlushAll: await lacksCommand(client, 'flushall'),
     eviction: policy === 'noeviction' || bytes === 0 ? undefined : { policy, bytes },
     eventFlags: /[KE]/.test(flags) && /[^KE]/.test(flags) ? flags : undefined,
     unchecked,
@@ -108,13 +111,16 @@ async function readSetting(
   return undefined;
 }
 
+async function lacksCommand(client: RedisClient, name: string): Promise<boolean> {
+  return toList(await client.call('COMMAND', 'INFO', name))[0] === null;
+}
+
 /** Never sends `PSYNC`, which would make the server fork. Before Redis 7, it would do so even with invalid arguments. */
 async function findReplicationRefusal(
   { client, unchecked }: Source,
   user: string,
 ): Promise<string | undefined> {
-  if (toList(await client.call('COMMAND', 'INFO', 'psync'))[0] === null)
-    return 'the server has no command PSYNC';
+  if (await lacksCommand(client, 'psync')) return 'the server has no command PSYNC';
   // Without arguments, this command does nothing.
   const handshake = await client.call('REPLCONF');
   if (handshake instanceof RedisError && /^NOPERM|unknown command/.test(handshake.message))
