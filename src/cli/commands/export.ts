@@ -74,6 +74,7 @@ async function runExport(task: LongTask, file: string | undefined, options: Expo
   const scope = KeyScope.parse(options);
   const address = await chooseTarget(options);
   using client = new RetryingClient(address);
+  await client.announce('export', options);
   const { from } = options;
   await using output =
     file === undefined ? undefined : await ExportFile.open(file, { isResumed: from !== undefined });

@@ -85,6 +85,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   const { sizeBytes, isFolder, isPipe, readChunks } = await openInput(file);
   const address = await chooseTarget(options);
   using client = new RetryingClient(address);
+  await client.announce('import', options);
   using sender = new CommandSender(
     { address, login: getCredentials() },
     { waitsForQuorum: options.skip !== true },

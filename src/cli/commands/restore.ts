@@ -158,6 +158,7 @@ async function merge(
   if (warning !== undefined) printDiagnostic(warning);
   const selection = await readSelection(options);
   using client = new RetryingClient(await chooseTarget(options));
+  await client.announce('restore', options);
   const { from: firstPartition, overwrite: shouldOverwrite = false, dryRun: isDryRun = false } = options;
   const result = await mergeBackup({
     folder,

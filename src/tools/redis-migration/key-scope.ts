@@ -19,8 +19,8 @@ import { toValidStoredKey, type RedisKey } from './store-keys.ts';
 
 /** The values of `--db` and `--prefix`. */
 export interface ScopeOptions {
-  readonly db?: readonly string[] | undefined;
-  readonly prefix?: readonly string[] | undefined;
+  readonly db?: readonly string[];
+  readonly prefix?: readonly string[];
 }
 
 /** The keys with one prefix in one database of the cluster. The prefix is empty for the whole database. */
