@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 
+import manifest from '../../package.json' with { type: 'json' };
 import { RecordingObserver } from '../../test/support/platform/transport-contract-members.ts';
-import { createExporter } from './open-telemetry.ts';
+import { createExporter, tracingPackages } from './open-telemetry.ts';
 
 /** The format that a node with this environment sends, followed by its log lines. */
 async function chooseFormat(
@@ -54,7 +56,7 @@ test('without the protobuf exporter, a node names the package and sends JSON', a
   const importMissing = (): Promise<never> => Promise.reject(new Error('Cannot find package'));
   assert.match(
     await chooseFormat({ OTEL_EXPORTER_OTLP_PROTOCOL: 'http/protobuf' }, importMissing),
-    /^json\nwarn traces.protocol .*Cannot find package.*npm install @opentelemetry\/exporter-trace-otlp-proto$/,
+    /^json\nwarn traces.protocol .*Cannot find package.*npm install "@opentelemetry\/exporter-trace-otlp-proto@\S+"$/,
   );
 });
 
@@ -66,4 +68,14 @@ test('an unknown protocol for traces gives way to the general one, with a warnin
     }),
     /^protobuf\nwarn traces.protocol ignoring OTEL_EXPORTER_OTLP_TRACES_PROTOCOL=proto,.*$/,
   );
+});
+
+test('the hints and the manual install the packages within their peer ranges', () => {
+  // npm takes the highest version, so a range's upper bound is enough.
+  const expected = Object.entries(manifest.peerDependencies)
+    .map(([name, range]) => `"${name}@${range.split(' ').at(-1)}"`)
+    .toSorted();
+  assert.deepEqual([...tracingPackages.required, tracingPackages.protobuf].toSorted(), expected);
+  const manual = readFileSync(new URL('../../docs/operations/monitoring.md', import.meta.url), 'utf8');
+  assert.deepEqual(manual.match(/"?@opentelemetry\/[^\s`]+/g)?.toSorted(), expected);
 });

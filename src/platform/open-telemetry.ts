@@ -11,12 +11,19 @@ import { errorMessageOf } from '../core/errors.ts';
 import type { Observer } from '../ports/observer.ts';
 import type { Span, SpanFields, Tracing } from '../ports/tracing.ts';
 
-const packages = [
-  '@opentelemetry/api',
-  '@opentelemetry/resources',
-  '@opentelemetry/sdk-trace-node',
-  '@opentelemetry/exporter-trace-otlp-http',
-];
+/**
+ * The packages as arguments of `npm install`, with the upper bounds of the peer ranges in package.json. The latest API and exporters belong
+ * to version 3 of the SDK, and conflict with version 2.
+ */
+export const tracingPackages = {
+  required: [
+    '"@opentelemetry/api@~1.9.0"',
+    '"@opentelemetry/resources@^2.0.0"',
+    '"@opentelemetry/sdk-trace-node@^2.0.0"',
+    '"@opentelemetry/exporter-trace-otlp-http@<0.300.0"',
+  ],
+  protobuf: '"@opentelemetry/exporter-trace-otlp-proto@<0.300.0"',
+} as const;
 /** The variables that choose the protocol; the first takes precedence. */
 const protocolVariables = ['OTEL_EXPORTER_OTLP_TRACES_PROTOCOL', 'OTEL_EXPORTER_OTLP_PROTOCOL'];
 /** The specification says to ignore any other value, after a warning. */
@@ -73,7 +80,7 @@ export async function startTracing(
     });
     return new OtelTracing(api, provider);
   } catch (error) {
-    const message = `tracing is disabled: ${errorMessageOf(error)}. Run: npm install ${packages.join(' ')}`;
+    const message = `tracing is disabled: ${errorMessageOf(error)}. Run: npm install ${tracingPackages.required.join(' ')}`;
     observer.log('warn', 'traces.off', message);
     return undefined;
   }
@@ -110,9 +117,7 @@ export async function createExporter(
     try {
       return new (await importProtobuf()).OTLPTraceExporter();
     } catch (error) {
-      warn(
-        `needs another package: ${errorMessageOf(error)}. Run: npm install @opentelemetry/exporter-trace-otlp-proto`,
-      );
+      warn(`needs another package: ${errorMessageOf(error)}. Run: npm install ${tracingPackages.protobuf}`);
     }
   } else if (protocol !== 'http/json') {
     warn("is not supported. Use http/protobuf or http/json, with the collector's HTTP port (usually 4318)");
