@@ -15,6 +15,10 @@ import { formatCommandLine } from '../program/command-line.ts';
 /** A variable, not a flag or a field of the nodes file, because earlier releases ignore it, so that a rollback needs no change. */
 export const trustedNetworkVariable = 'MINI_DYNAMO_TRUSTED_NETWORK';
 
+/** The other names for loopback in the hosts files of Debian and Red Hat, and the absolute form of `localhost`. */
+const loopbackAliasPattern =
+  /^(?:ip6-localhost|ip6-loopback|localhost\.|localhost([46]?)(?:\.localdomain\1)?)$/;
+
 /** The addresses that a process binds. */
 export interface ListenAddresses {
   readonly listen: Address;
@@ -42,7 +46,7 @@ export function checkExposure(
   nodes: readonly ClusterNode[],
 ): void {
   if (protection.isNetworkTrusted) return;
-  const isExposed = ({ host }: Address): boolean => !isLoopbackName(host);
+  const isExposed = ({ host }: Address): boolean => !isLoopbackName(host) && !loopbackAliasPattern.test(host);
   const refuse = (address: Address, cause: string): never => {
     throw new UsageFailure(
       [

@@ -96,6 +96,8 @@ test('a node beyond loopback needs users for its clients and peerTls for its pee
   const path = join(folder, 'exposed.json');
   for (const [node, fields, refusal] of [
     [{ addr: local }, {}, undefined],
+    [{ addr: 'ip6-localhost:9001', peerAddr: 'localhost.localdomain:9101' }, {}, undefined],
+    [{ addr: 'localhost.example.org:9001' }, {}, /No users/],
     [{ addr: open }, {}, noUsers],
     [{ addr: open }, { peerTls }, noUsers],
     [{ addr: open }, { users }, noPeerTls],
