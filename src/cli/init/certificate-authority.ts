@@ -5,6 +5,7 @@ import { isIP } from 'node:net';
 
 import type * as X509 from '@peculiar/x509';
 
+import { withoutFinalDot } from '../../platform/tls/peer-certificate.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 
 const caValidityDays = 3_650;
@@ -74,11 +75,20 @@ export async function issueCertificate(
       ]),
       ...(issuerKeyId === undefined ? [] : [new x509.AuthorityKeyIdentifierExtension(issuerKeyId)]),
       new x509.SubjectAlternativeNameExtension(
-        [...new Set(names)].map((value) => ({ type: isIP(value) === 0 ? 'dns' : 'ip', value })),
+        [...new Set(names.map(withoutFinalDot))].map((value) => ({
+          type: isIP(value) === 0 ? 'dns' : 'ip',
+          value,
+        })),
       ),
     ],
   });
   return toPem(cert, keys);
+}
+
+/** Whether a CA's certificate has the subject key identifier that RFC 5280 requires. */
+export async function hasKeyIdentifier(cert: string): Promise<boolean> {
+  const x509 = await loadX509();
+  return new x509.X509Certificate(cert).getExtension(x509.SubjectKeyIdentifierExtension) !== null;
 }
 
 /** When a certificate expires, in milliseconds since the Unix epoch. */

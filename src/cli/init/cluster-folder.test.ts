@@ -1,14 +1,24 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { X509Certificate } from 'node:crypto';
-import { readdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import {
+  copyFileSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 
 import { temporaryFolder } from '../../../test/support/frontends/stored-node.ts';
 import { withoutPosix } from '../../../test/support/skips.ts';
 import { hashToken } from '../../serving/access/password-hash.ts';
-import { findCredentialProblems } from '../../platform/tls/peer-certificate.ts';
+import type { NodeId } from '../../core/config.ts';
+import { createNameLookup, findCredentialProblems } from '../../platform/tls/peer-certificate.ts';
+import { tryHandshake } from '../../platform/tls/trial-handshake.ts';
 import { readNodesFile } from '../../config/nodes-file.ts';
 import { subjectAltNames, splitCertificates } from './certificate-authority.ts';
 import { addMachines, createCluster, renewCertificates, replaceCa } from './cluster-folder.ts';
@@ -196,10 +206,81 @@ test(
 
 test('a certificate does not outlive its CA [slow]', { skip }, async (context) => {
   const { folder, read } = await shop(context);
+  const longAgoMs = Date.now() - 3_640 * 86_400_000;
+  const now = context.mock.method(Date, 'now', () => longAgoMs);
+  await replaceCa(folder);
+  now.mock.restore();
   const endMs = Date.parse(new X509Certificate(read('ca.crt')).validTo);
-  context.mock.method(Date, 'now', () => endMs - 10 * 86_400_000);
   assert.equal((await renewCertificates(folder, ['a'], [])).expiresAtMs, endMs);
 });
+
+/** Puts a CA that openssl made into the folder. */
+function useOwnCa(folder: string, name: string): void {
+  const fixture = join(import.meta.dirname, '../../../test/fixtures/certificate-authorities', name);
+  for (const ending of ['crt', 'key']) copyFileSync(`${fixture}.${ending}`, join(folder, `ca.${ending}`));
+}
+
+test('under name constraints, a machine is certified by its host alone [slow]', { skip }, async (context) => {
+  const { folder, read } = await shop(context);
+  useOwnCa(folder, 'constrained');
+  await renewCertificates(folder, [], []);
+  const added = parseMachines(['d=d.example.org.']);
+  await addMachines(folder, added, []);
+  const machines = [...three, ...added];
+  const namesOf = createNameLookup(
+    machines.map(({ name, address }) => ({
+      id: name as NodeId,
+      machine: name as NodeId,
+      host: address.host,
+    })),
+  );
+  for (const { name } of machines) {
+    const pems = { ca: read('ca.crt'), cert: read(`${name}/${name}.crt`), key: read(`${name}/${name}.key`) };
+    assert.equal(await tryHandshake(pems), undefined);
+    assert.deepEqual(findCredentialProblems(pems, { names: namesOf(name as NodeId), nowMs: Date.now() }), []);
+  }
+  assert.deepEqual(subjectAltNames(read('d/d.crt')), ['d.example.org', 'lb.example.org']);
+});
+
+test(
+  'a certificate that a handshake refuses is not written, and its names are given [slow]',
+  { skip },
+  async (context) => {
+    const { folder } = await shop(context);
+    useOwnCa(folder, 'constrained');
+    const before = filesIn(folder);
+    await assert.rejects(
+      renewCertificates(folder, [], ['lb.example.com']),
+      /cannot certify lb\.example\.com for a: .*permitted subtree violation/,
+    );
+    await assert.rejects(
+      addMachines(folder, parseMachines(['d=192.168.0.4']), []),
+      /certify 192\.168\.0\.4 for d/,
+    );
+    await assert.rejects(
+      addMachines(folder, parseMachines(['d=10.0.0.1:9002']), []),
+      /certify d for d.*shares its host/,
+    );
+    assert.deepEqual(filesIn(folder), before);
+    useOwnCa(folder, 'server-only');
+    await assert.rejects(renewCertificates(folder, [], []), /must be serverAuth and clientAuth/);
+  },
+);
+
+test(
+  'an encrypted CA key is refused as such, and a CA without a key identifier signs with a warning [slow]',
+  { skip },
+  async (context) => {
+    const { folder, read } = await shop(context);
+    const options = { type: 'pkcs8', format: 'pem', cipher: 'aes-256-cbc', passphrase: 'secret' } as const;
+    writeFileSync(join(folder, 'ca.key'), createPrivateKey(read('ca.key')).export(options));
+    await assert.rejects(renewCertificates(folder, [], []), /ca\.key is encrypted/);
+    useOwnCa(folder, 'no-key-id');
+    const write = context.mock.method(process.stderr, 'write', () => true);
+    await renewCertificates(folder, ['a'], []);
+    assert.match(write.mock.calls.map((call) => call.arguments[0]).join(), /no subject key identifier/);
+  },
+);
 
 test(
   'one script installs all machines, each with only its own folder, and stops at a failure',

@@ -27,14 +27,17 @@ import { UsageFailure } from '../../program/command-failure.ts';
 import { parseJson, readJsonText } from '../../program/json/json-file.ts';
 import { formatInlineJson, withMember } from '../../program/json/json-member.ts';
 import { describeCause } from '../../program/system-error.ts';
+import { printDiagnostic } from '../../program/terminal.ts';
+import { isEncryptedKey } from '../../platform/tls/peer-certificate.ts';
 import {
   createCa,
   certificateExpiryMs,
-  issueCertificate,
+  hasKeyIdentifier,
   subjectAltNames,
   splitCertificates,
   type CertAndKey,
 } from './certificate-authority.ts';
+import { issueMachineCertificate, type SigningCa } from './machine-certificate.ts';
 import type { Machine } from './machines.ts';
 import { renameWithRetries } from '../../platform/disk/rename-with-retries.ts';
 
@@ -81,7 +84,8 @@ export async function createCluster(
 ): Promise<void> {
   const nodesText = formatNodesFile(clusterName, machines, { redisUnordered, redisFlush: appFlush });
   parseNodesFile(nodesText, 'nodes.json');
-  const ca = await createCa(clusterName);
+  const caPair = await createCa(clusterName);
+  const ca = { ...caPair, trusted: caPair.cert };
   const [admin, app, monitor] = [generateToken(), generateToken(), generateToken()];
   const users = {
     admin: { token: hashToken(admin), admin: true },
@@ -133,7 +137,7 @@ export async function addMachines(
   const existingNames = await listMachineNames(folder);
   const shared = {
     'users.json': await readJsonText(join(folder, 'users.json'), ''),
-    'ca.crt': await readText(folder, 'ca.crt'),
+    'ca.crt': ca.trusted,
     'admin.env': await readText(folder, 'admin.env'),
   };
   const sharedAltNames = await commonAltNames(folder, existingNames);
@@ -182,6 +186,7 @@ export async function renewCertificates(
   const selectedNames = names.length === 0 ? existingNames : [...new Set(names)];
   const files: Record<string, string> = {};
   const machines: Machine[] = [];
+  const allMachines = await listMachines(folder);
   let expiresAtMs = Infinity;
   for (const name of selectedNames) {
     const listedMachines = parseMachinesFromFile(
@@ -190,7 +195,8 @@ export async function renewCertificates(
     );
     machines.push(...listedMachines.filter((machine) => machine.name === name));
     const previousAltNames = subjectAltNames(await readText(folder, `${certPathStem(name)}.crt`));
-    const pair = await issueCertificate(ca, name, [...previousAltNames, ...hosts]);
+    const altNames = [name, ...previousAltNames, ...hosts];
+    const pair = await issueMachineCertificate(ca, { name, altNames, allMachines });
     expiresAtMs = Math.min(expiresAtMs, certificateExpiryMs(pair.cert));
     Object.assign(files, certFiles(name, pair));
   }
@@ -265,7 +271,7 @@ async function buildMachineFiles(
   { name, address }: Machine,
   options: {
     readonly shared: SharedFiles;
-    readonly ca: CertAndKey;
+    readonly ca: SigningCa;
     readonly hosts: readonly string[];
     readonly joinAddress?: Address;
     /** All machines of the cluster, this one included. */
@@ -274,7 +280,8 @@ async function buildMachineFiles(
   },
 ): Promise<Files> {
   const { shared, ca, hosts, joinAddress, allMachines } = options;
-  const certificate = certFiles(name, await issueCertificate(ca, name, [name, address.host, ...hosts]));
+  const altNames = [name, address.host, ...hosts];
+  const certificate = certFiles(name, await issueMachineCertificate(ca, { name, altNames, allMachines }));
   // The nodes file records the pod's address.
   if (options.isForPods) return { ...certificate, [`${name}/nodes.json`]: shared['nodes.json'] };
   const isHostName = isIP(address.host) === 0;
@@ -448,7 +455,7 @@ async function commonAltNames(folder: string, machineNames: readonly string[]): 
 }
 
 /** Reads `ca.key`, and the certificate in `ca.crt` that belongs to it. */
-async function readCa(folder: string): Promise<CertAndKey> {
+async function readCa(folder: string): Promise<SigningCa> {
   const remedy = 'replace the CA (docs/operations/runbooks.md#replace-the-ca)';
   if (!existsSync(join(folder, 'ca.key'))) {
     throw new UsageFailure(
@@ -456,7 +463,14 @@ async function readCa(folder: string): Promise<CertAndKey> {
     );
   }
   const key = await readText(folder, 'ca.key');
-  const [cert] = splitCertificates(await readText(folder, 'ca.crt'))
+  if (isEncryptedKey(key)) {
+    throw new UsageFailure(
+      `${join(folder, 'ca.key')} is encrypted, and init asks for no passphrase. Put a decrypted copy in its place while init runs: ` +
+        '"openssl pkey -in ca.key" prints one.',
+    );
+  }
+  const trusted = await readText(folder, 'ca.crt');
+  const [cert] = splitCertificates(trusted)
     .filter((candidate) => matchesKey(candidate, key))
     .toSorted((left, right) => certificateExpiryMs(right) - certificateExpiryMs(left));
   if (cert === undefined) {
@@ -464,7 +478,13 @@ async function readCa(folder: string): Promise<CertAndKey> {
       `${join(folder, 'ca.key')} is not the key of any certificate in ca.crt: restore the key, or ${remedy}.`,
     );
   }
-  if (certificateExpiryMs(cert) > Date.now()) return { cert, key };
+  // This is no refusal, since other clients accept such a CA, and its certificates must not expire.
+  if (!(await hasKeyIdentifier(cert))) {
+    printDiagnostic(
+      `The CA has no subject key identifier, so Python 3.13 and later refuse its certificates. For such clients, ${remedy}.`,
+    );
+  }
+  if (certificateExpiryMs(cert) > Date.now()) return { cert, key, trusted };
   throw new UsageFailure(
     `The CA certificate in ${folder} expired on ${new X509Certificate(cert).validTo}, so any certificate that it signs would be rejected: ${remedy}.`,
   );

@@ -72,7 +72,9 @@ function buildNameMap(nodes: readonly NodeNames[]): ReadonlyMap<NodeId, readonly
 export function isValidFor(certificate: X509Certificate, names: readonly string[]): boolean {
   return names.some((name) =>
     isIP(name) === 0
-      ? certificate.checkHost(name, { subject: 'never', wildcards: false }) !== undefined
+      ? [name, withoutFinalDot(name)].some(
+          (host) => certificate.checkHost(host, { subject: 'never', wildcards: false }) !== undefined,
+        )
       : certificate.checkIP(name) !== undefined,
   );
 }
@@ -172,6 +174,16 @@ export function formatExpectedNames(names: readonly string[]): string {
   return names.map((name) => `${isIP(name) === 0 ? 'DNS' : 'IP'}:${name}`).join(' or ');
 }
 
+/** Whether a private key in PEM needs a passphrase. */
+export function isEncryptedKey(text: string): boolean {
+  return /-----BEGIN ENCRYPTED PRIVATE KEY-----|^Proc-Type: 4,ENCRYPTED/m.test(text);
+}
+
+/** A host name as a certificate must have it. Clients drop the final dot of an absolute name before they compare. */
+export function withoutFinalDot(host: string): string {
+  return host.replace(/\.$/, '');
+}
+
 /** The certificates of a PEM file, in order. */
 function parseCertificates(text: string, report: (problem: string) => void): X509Certificate[] {
   const blocks = text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g);
@@ -192,7 +204,7 @@ function parsePrivateKey(text: string, report: (problem: string) => void): KeyOb
     report('has no private key: expected a PEM block that starts with -----BEGIN PRIVATE KEY-----');
     return undefined;
   }
-  if (/-----BEGIN ENCRYPTED PRIVATE KEY-----|^Proc-Type: 4,ENCRYPTED/m.test(text)) {
+  if (isEncryptedKey(text)) {
     report(
       'is encrypted, which is not supported: remove the passphrase, and make the file readable only by this user',
     );

@@ -22,6 +22,7 @@ import {
   findCredentialProblems,
   formatSubjectAltName,
   trustedUntilMs,
+  withoutFinalDot,
   type CredentialPems,
 } from './peer-certificate.ts';
 
@@ -125,7 +126,11 @@ export class TlsCredentials {
     const { clientHost: host, files, observer } = this.#options;
     if (host === undefined) return;
     const { certificate } = this.#current;
-    if ((isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined) return;
+    if (
+      (isIP(host) === 0 ? certificate.checkHost(withoutFinalDot(host)) : certificate.checkIP(host)) !==
+      undefined
+    )
+      return;
     const message = `clients that connect to ${host} will refuse ${files.cert}, which is issued for ${formatSubjectAltName(certificate)}`;
     observer.log('warn', 'tls.other-name', message);
   }
