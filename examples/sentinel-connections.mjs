@@ -1,11 +1,11 @@
 // Replaces connections.mjs, to connect express-shop.mjs to a cluster from `init` without a proxy. It needs ca.crt in the working directory,
-// and the content of app.token in REDIS_PASSWORD. The timeouts and pings make the clients leave a frozen node.
+// and a user and its token in REDIS_USERNAME and REDIS_PASSWORD. The timeouts and pings make the clients leave a frozen node.
 import { readFileSync } from 'node:fs';
 import { Redis } from 'ioredis';
 import { createSentinel } from 'redis';
 
 const sentinels = ['10.0.0.1', '10.0.0.2', '10.0.0.3'].map((host) => ({ host, port: 26379 }));
-const login = { username: 'app', password: process.env.REDIS_PASSWORD };
+const login = { username: process.env.REDIS_USERNAME ?? 'app', password: process.env.REDIS_PASSWORD };
 const tls = { ca: readFileSync('ca.crt') };
 
 // ioredis

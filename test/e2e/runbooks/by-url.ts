@@ -9,7 +9,7 @@ import { Oauth2Proxy } from '../../applications/moved/oauth2-proxy.ts';
 import { Symfony } from '../../applications/moved/symfony.ts';
 import { eventually } from '../../support/wait.ts';
 import type { Machines } from './machines.ts';
-import { MigrationGuide } from './migration-guide.ts';
+import { MigrationGuide, type ApplicationUser } from './migration-guide.ts';
 
 const visitsPerPhase = 15;
 
@@ -34,17 +34,21 @@ export class ApplicationsRunbook {
       await this.#visit();
       await this.#forEach((application) => application.check());
     },
-    'check, create the cluster, copy, and install the proxy': async () => {
+    'check, create the cluster, copy, add a user for each, and install the proxy': async () => {
       await this.#guide.plan();
       await this.#guide.create();
       await this.#guide.copy();
       await this.#visit();
+      for (const [database, application] of this.#applications.entries())
+        await this.#guide.addUser(toUser(application, database));
       await this.#guide.installProxy();
     },
     'cut over': async () => {
       await this.#forEach((application) => application.stop());
       await this.#guide.cutOver();
-      await this.#forEach((application, database) => application.start(this.#guide.formatNewUrl(database)));
+      await this.#forEach((application, database) =>
+        application.start(this.#guide.formatNewUrl(toUser(application, database))),
+      );
       await this.#visit();
     },
     'move a second server beside them, and roll it back': () => this.#guide.moveSecondServer(),
@@ -72,4 +76,8 @@ export class ApplicationsRunbook {
   async #forEach(step: (application: MovedApplication, database: number) => Promise<void>): Promise<void> {
     await Promise.all(this.#applications.map(step));
   }
+}
+
+function toUser(application: MovedApplication, database: number): ApplicationUser {
+  return { name: application.constructor.name.toLowerCase(), database };
 }

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { eventually } from '../../support/wait.ts';
 import { repositoryRoot } from '../run-command.ts';
 import { admin, type Machines } from './machines.ts';
-import { addGroupCommand, MigrationGuide } from './migration-guide.ts';
+import { addGroupCommand, MigrationGuide, shopUser } from './migration-guide.ts';
 import { checkProxyInstallation } from './proxy-installation.ts';
 import { Shop } from './shop.ts';
 
@@ -41,6 +41,7 @@ export class MigrationRunbook {
       await this.#guide.copy();
       await this.#shop.waitForOrders();
     },
+    'add a user': () => this.#guide.addUser(shopUser),
     'install the proxy': () => checkProxyInstallation(this.#guide),
     'cut over to one URL': async () => {
       await eventually(async () =>
@@ -48,7 +49,7 @@ export class MigrationRunbook {
       );
       await this.#shop.stop();
       await this.#guide.cutOver();
-      await this.#startShop('connections.mjs', { REDIS_URL: this.#guide.formatNewUrl(0) });
+      await this.#startShop('connections.mjs', { REDIS_URL: this.#guide.formatNewUrl(shopUser) });
       await this.#shop.check();
       await eventually(() => this.#guide.type('mini-dynamo delete deleted-after-the-move'));
     },
@@ -58,7 +59,10 @@ export class MigrationRunbook {
     'connect by Sentinel': async () => {
       copyFileSync(this.machines.download(admin, '/root/shop/ca.crt'), join(this.#shop.folder, 'ca.crt'));
       await this.#shop.stop();
-      await this.#startShop('sentinel-connections.mjs', { REDIS_PASSWORD: this.#guide.token });
+      await this.#startShop('sentinel-connections.mjs', {
+        REDIS_USERNAME: shopUser.name,
+        REDIS_PASSWORD: this.#guide.readToken(shopUser),
+      });
       await this.#shop.check();
     },
     'kill the master, and lose the quorum, with Sentinel': async () => {

@@ -21,6 +21,15 @@ export const enterApplicationMachine = `--net=/run/netns/${applicationMachine}`;
 /** The command that the guide's plan proposes for the shop. */
 export const addGroupCommand = addGroup;
 
+/** An application's user, who has one database. */
+export interface ApplicationUser {
+  readonly name: string;
+  readonly database: number;
+}
+
+/** The user of the guide's own example. */
+export const shopUser: ApplicationUser = { name: 'shop', database: 0 };
+
 export class MigrationGuide {
   readonly machines = new EmulatedMachines([...ids, 'old', applicationMachine, 'other']);
   /** Resolves to the output of `follow` when it exits with status 0. */
@@ -30,19 +39,19 @@ export class MigrationGuide {
     this.machines.upload(admin, { from: packageFile, to: '/root/mini-dynamo.tgz' });
   }
 
-  get token(): string {
-    return this.machines.read(admin, '/root/shop/app.token').trim();
+  readToken({ name }: ApplicationUser): string {
+    return this.machines.read(admin, `/root/shop/${name}.token`).trim();
   }
 
   formatOldUrl(database: number): string {
     return `redis://${this.machines.hostOf('old')}:6379/${database}`;
   }
 
-  formatNewUrl(database: number): string {
+  formatNewUrl(user: ApplicationUser): string {
     return readCodeBlocks(page, 'With one URL', 1, 'text')
       .join('')
-      .replace(/\n$/, `/${database}`)
-      .replace('TOKEN', this.token);
+      .replace(/\n$/, `/${user.database}`)
+      .replace(`${shopUser.name}:TOKEN`, `${user.name}:${this.readToken(user)}`);
   }
 
   async startRedis(machine = 'old'): Promise<void> {
@@ -77,6 +86,22 @@ export class MigrationGuide {
     });
   }
 
+  /** Resolves once every node knows the user, and refuses it the next database. */
+  async addUser(user: ApplicationUser): Promise<void> {
+    const { name, database } = user;
+    const [block = ''] = readCodeBlocks(page, "The application's user", 1);
+    await this.type(block.replaceAll(shopUser.name, name).replace('--db 0', `--db ${database}`));
+    for (const id of ids) {
+      const client = `redis-cli --tls --cacert ca.crt -h ${id} -p 9001 --no-auth-warning -a ${this.readToken(user)}`;
+      await eventually(async () =>
+        assert.match(
+          await this.type(`${client} -n ${database + 1} del key`),
+          new RegExp(`^NOPERM .* ${name} is confined`),
+        ),
+      );
+    }
+  }
+
   installProxy(): Promise<string> {
     return this.type(readCodeBlocks(page, 'With one URL', 1).join(''));
   }
@@ -102,7 +127,10 @@ export class MigrationGuide {
     await this.#startFollowing(follow);
     assert.match(await this.type(check), /^2 keys are equal, 0 differ/);
     await this.#stopFollowing();
-    await this.type('mini-dynamo put @db3/celery moved && mini-dynamo delete @db3/done');
+    const user = { name: 'other', database: 3 };
+    await this.addUser(user);
+    const client = `redis-cli -e -u ${this.formatNewUrl(user)}`;
+    await this.machines.run(applicationMachine, `${client} set celery moved && ${client} del done`);
     assert.match(await this.type(rollBack), /^errors: 0,/m);
     const read =
       'redis-cli -h other mget celery done && redis-cli -h other -n 1 get stays && mini-dynamo get celery';

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { eventually } from '../../support/wait.ts';
 import { applicationMachine } from './machines.ts';
 import { readCodeBlocks } from './manual.ts';
-import type { MigrationGuide } from './migration-guide.ts';
+import { shopUser, type MigrationGuide } from './migration-guide.ts';
 
 const installed = '/etc/mini-dynamo-proxy';
 
@@ -14,7 +14,7 @@ export async function checkProxyInstallation(guide: MigrationGuide): Promise<voi
   const run = (commands: string): Promise<string> => guide.machines.run(applicationMachine, commands);
   const readPid = (): string => guide.machines.read(applicationMachine, '/run/service/main');
   const ping = (address: string): Promise<string> =>
-    run(`redis-cli -e -u redis://app:${guide.token}@${address} ping`);
+    run(`redis-cli -e -u redis://${shopUser.name}:${guide.readToken(shopUser)}@${address} ping`);
   /** Starts another HAProxy, with a copy of the installed file that `sed` has changed. */
   const startVariant = (port: number, edits: string): Promise<string> =>
     run(`sed 's/:6380/:${port}/; s|ca-file |&${installed}/|; ${edits}' ${installed}/proxy.cfg > ${port}.cfg
