@@ -177,6 +177,36 @@ test('listings and counts show the databases of the user, and no other', async (
   }
 });
 
+test('a large key group is listed in pages, whose cursors name no key of another database', async (context) => {
+  const { open, send } = await startStore(context);
+  const names = Array.from({ length: 40 }, (_, index) => `bull:${index}`);
+  for (const database of [0, 3, 13]) await call(await open('ops', database), `MSET ${names.join(' x ')} x`);
+  const client = await open('three', 3);
+  const listed: string[] = [];
+  let cursor = '0';
+  do {
+    const [next, page] = (await call(client, `SCAN ${cursor} COUNT 7`)) as [string, string[]];
+    assert.ok(page.length <= 7, page.join());
+    listed.push(...page);
+    cursor = next;
+  } while (cursor !== '0');
+  assert.deepEqual(listed.toSorted(), [...names, ...keyNames, '{tag}only3'].toSorted());
+  const afterKeys: string[] = [];
+  for (let query: string | undefined = ''; query !== undefined;) {
+    const page = (await (await send('three', `GET /keys?limit=1${query}`)).json()) as {
+      cursor: string | null;
+    };
+    const [, afterKey] = page.cursor?.split('.') ?? [];
+    if (afterKey !== undefined) afterKeys.push(Buffer.from(afterKey, 'hex').toString());
+    query = page.cursor === null ? undefined : `&cursor=${page.cursor}`;
+  }
+  assert.equal(afterKeys.length, names.length + 1);
+  assert.ok(
+    afterKeys.every((key) => key.startsWith('@db3/')),
+    afterKeys.join(),
+  );
+});
+
 test('the estimate for a large store counts no database but those of the user', async (context) => {
   const { node, open } = await startStore(context);
   const storage = { ...node.storage(), keys: 1_000_000 };

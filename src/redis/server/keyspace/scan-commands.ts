@@ -131,7 +131,7 @@ async function scan(session: Session, args: Args, request?: MeteredRequest): Pro
     : unwrapPage(
         await scanReadable(
           session.node,
-          toReadableScanRequest(session, { from, limit: count, prefix, timeline }, share),
+          toReadableScanRequest(session, { from, limit: count, prefix, splitsGroups, timeline }, share),
         ),
       );
   const matchingKeys = filterLiveKeys(session, filterByDbAndSlots(session, entries, share), pattern);
@@ -185,7 +185,7 @@ function listGroupKeys(
 
 function toReadableScanRequest(
   session: Session,
-  page: Pick<ScanRequest, 'from' | 'limit' | 'prefix' | 'timeline'>,
+  page: Pick<ScanRequest, 'from' | 'limit' | 'prefix' | 'splitsGroups' | 'timeline'>,
   share: SlotShare | undefined,
 ): Parameters<typeof scanReadable>[1] {
   const nowMs = session.server.wallNow();
