@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { runCommand } from '../../test/e2e/run-command.ts';
 import { createAccess } from '../../test/support/access/known-users.ts';
+import { backUpNodes, startStoredNode, temporaryFolder } from '../../test/support/frontends/stored-node.ts';
 import { startHarness } from '../../test/support/frontends/test-harness.ts';
 import { startRedisHarness } from '../../test/support/redis/test-harness.ts';
 import { RetryingClient } from '../tools/retrying-client.ts';
@@ -67,4 +69,21 @@ test('a tool announces itself and its databases, and cannot put other text into 
   assert.deepEqual(logged, [
     'operator.asked default asked for mini-dynamo restore --overwrite --db 3 --db 13 --prefix --key {"address":"127.0.0.1"}',
   ]);
+});
+
+test('export, import and restore each leave an entry [slow]', async (context) => {
+  const { access, logged } = createAccess({ default: { isAdmin: true } });
+  const { port } = await startHarness(context, { access });
+  const folder = await temporaryFolder(context);
+  const { backup } = await backUpNodes(folder, [await startStoredNode(context, { id: 'n1', folder })]);
+  for (const words of [
+    ['export', '--db', '3'],
+    ['import'],
+    ['restore', backup, '--merge', '--partial', '--overwrite'],
+  ])
+    await runCommand([...words, '--addr', `127.0.0.1:${port}`], { input: '' });
+  assert.deepEqual(
+    logged.map((line) => /asked for mini-dynamo (.*) \{/.exec(line)?.[1]),
+    ['export --db 3', 'import', 'restore --overwrite'],
+  );
 });
