@@ -43,6 +43,9 @@ const elementLayouts: ReadonlyMap<string, readonly [kind: Kind, first: number, s
   ['zrem', ['zset', 2, 1]],
 ]);
 
+/** After these errors the whole key is copied: its type has changed, or the server does not offer the command to this user. */
+const fallbackPattern = /^(?:WRONGTYPE|NOPERM|ERR unknown)\b/;
+
 const fieldCommandPattern = /^h(?:p?expire(?:at)?|persist|setex|getex|getdel)$/;
 
 const commandsByKind = {
@@ -117,8 +120,10 @@ export async function copyElements(
     const batch = allNames.slice(start, start + batchSize);
     // A server without hash field expiry rejects `HPEXPIRETIME` as an unknown command.
     const [reply, expiries] = await Promise.all([
-      client.call(read, key, ...batch),
-      kind === 'hash' ? client.call('HPEXPIRETIME', key, ...fieldArgs(batch)) : undefined,
+      client.callExpecting(fallbackPattern, [read, key, ...batch]),
+      kind === 'hash'
+        ? client.callExpecting(fallbackPattern, ['HPEXPIRETIME', key, ...fieldArgs(batch)])
+        : undefined,
     ]);
     if (
       !Array.isArray(reply) ||

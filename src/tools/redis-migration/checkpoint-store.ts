@@ -27,6 +27,8 @@ const checkpointSchema = z.object({
   offset: z.number(),
   /** The database that is selected at this offset. */
   database: z.number(),
+  /** The server's hash slots (`ShardSlots.id`). The position can be resumed only with the same slots. */
+  slots: z.string().optional(),
   /**
    * All changes up to this offset were at least several seconds old when the position was saved. A server that lacks any of those changes
    * has lost data.

@@ -1,13 +1,14 @@
 /**
  * Determines the keys that a replicated command changes, or whether it changes the function libraries. The key positions come from the
- * source server (`COMMAND`), so this also works for commands that mini-dynamo does not implement.
+ * source server (`COMMAND`), so this also works for commands that mini-dynamo does not implement. A command that names no keys may have
+ * changed any, as Redis 8's `SFLUSH` does, unless it is known to change none.
  */
 
 import { databaseCount } from '../../redis/command/database.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { findChangedElements, type ChangedElements } from './changed-elements.ts';
 import type { DatabaseClients } from './database-clients.ts';
-import { RedisError, type RedisReply } from './resp.ts';
+import type { RedisReply } from './resp.ts';
 import type { KeyScope } from './key-scope.ts';
 import { formatKey, type RedisKey } from './store-keys.ts';
 
@@ -20,7 +21,18 @@ interface KeyPositions {
 }
 
 /** Commands that change no keys, even if `COMMAND` reports key positions for them. */
-const keylessCommands = new Set(['publish', 'spublish', 'ping', 'replconf', 'multi', 'exec', 'script']);
+const keylessCommands = new Set([
+  '',
+  'select',
+  'publish',
+  'spublish',
+  'ping',
+  'replconf',
+  'multi',
+  'exec',
+  'script',
+]);
+const anyKeyEffect = { databases: Array.from({ length: databaseCount }, (_, index) => index) };
 
 export type CommandEffect =
   | {
@@ -32,50 +44,56 @@ export type CommandEffect =
   | { readonly databases: readonly number[]; readonly isSwap?: boolean }
   | 'libraries';
 
-/** A command has used keys both inside and outside the scope, so the application does not keep to the scope. */
+/** The names of a key or database inside the scope, and of one outside it. */
+interface Crossing {
+  readonly inside: string;
+  readonly outside: string;
+}
+
+/** A command, script or transaction has used keys both inside and outside the scope, so the application does not keep to the scope. */
 export class ScopeCrossedError extends CommandFailure {
-  constructor(
-    command: Buffer | undefined,
-    { inside, outside }: { readonly inside: string; readonly outside: string },
-  ) {
+  /** `command` is the first one of a transaction, as which Redis also replicates a script. */
+  constructor(command: string, { inside, outside }: Crossing) {
+    const name = command === 'multi' ? 'a script or transaction' : command.toUpperCase();
     super(
-      `The server ran ${String(command).toUpperCase()} on ${inside}, which is in the scope, and on ${outside}, which is not.\n` +
+      `The server ran ${name} on ${inside}, which is in the scope, and on ${outside}, which is not.\n` +
         'Such a command cannot work once only the scope has moved. Widen the scope, or add --skip to go on with the keys in the scope.',
     );
   }
 }
 
-/** Restricts a command's effect to the scope, and renumbers its databases. `crossing` is set if the effect has parts on both sides. */
-export function restrictToScope(
-  effect: CommandEffect,
-  scope: KeyScope,
-): {
-  readonly effect: CommandEffect;
-  readonly crossing?: { readonly inside: string; readonly outside: string };
-} {
-  if (scope.isWhole) return { effect };
-  if (effect === 'libraries') return { effect: { keys: [] } };
-  if ('databases' in effect) {
-    const databases = effect.databases.flatMap((database) => scope.toClusterDatabase(database) ?? []);
-    const [inside, outside] = [true, false].map((isInside) =>
-      effect.databases.find((database) => scope.databases?.has(database) === isInside),
-    );
-    if (inside === undefined) return { effect: { keys: [] } };
-    if (outside === undefined || effect.isSwap !== true) return { effect: { databases } };
-    return {
-      effect: { databases },
-      crossing: { inside: `database ${inside}`, outside: `database ${outside}` },
-    };
+/** Restricts a command's effect to the scope, and renumbers its databases. */
+export function restrictToScope(effect: CommandEffect, scope: KeyScope): CommandEffect {
+  if (scope.isWhole) return effect;
+  if (effect === 'libraries') return { keys: [] };
+  if ('keys' in effect)
+    return { ...effect, keys: effect.keys.flatMap((key) => scope.toClusterKey(key) ?? []) };
+  const databases = effect.databases.flatMap((database) => scope.toClusterDatabase(database) ?? []);
+  return databases.length === 0 ? { keys: [] } : { databases };
+}
+
+/** Returns undefined unless the effects, which the server applied atomically, have parts on both sides of the scope. A flush has none. */
+export function findCrossing(effects: readonly CommandEffect[], scope: KeyScope): Crossing | undefined {
+  if (scope.isWhole) return undefined;
+  let [inside, outside]: (string | undefined)[] = [];
+  for (const effect of effects) {
+    if (effect === 'libraries') continue;
+    if ('keys' in effect) {
+      for (const key of effect.keys)
+        if (scope.toClusterKey(key) === undefined) outside ??= formatKey(key);
+        else inside ??= formatKey(key);
+    } else if (effect.isSwap === true) {
+      for (const database of effect.databases)
+        if (scope.toClusterDatabase(database) === undefined) outside ??= `database ${database}`;
+        else inside ??= `database ${database}`;
+    }
   }
-  const keys = effect.keys.flatMap((key) => scope.toClusterKey(key) ?? []);
-  const [inside, outside] = [true, false].map((isInside) =>
-    effect.keys.find((key) => (scope.toClusterKey(key) !== undefined) === isInside),
-  );
-  if (inside === undefined || outside === undefined) return { effect: { ...effect, keys } };
-  return {
-    effect: { ...effect, keys },
-    crossing: { inside: formatKey(inside), outside: formatKey(outside) },
-  };
+  return inside === undefined || outside === undefined ? undefined : { inside, outside };
+}
+
+/** The name of a command in lower case; empty for an empty line of the stream. */
+export function parseCommandName([name]: readonly Buffer[]): string {
+  return name?.toString().toLowerCase() ?? '';
 }
 
 /** Resolves effects with the server's database numbers. */
@@ -96,25 +114,23 @@ export class CommandEffectResolver {
   }
 
   static async create(server: DatabaseClients, database: number): Promise<CommandEffectResolver> {
-    const commands = await (await server.get(0)).callOrThrow('COMMAND');
-    return new CommandEffectResolver(
-      server,
-      new Map(Array.isArray(commands) ? commands.flatMap(parseKeyPositions) : []),
-      database,
-    );
+    const commands = await (await server.get(0)).callForList('COMMAND');
+    return new CommandEffectResolver(server, new Map(commands.flatMap(parseKeyPositions)), database);
   }
 
   async resolve(args: readonly Buffer[]): Promise<CommandEffect> {
-    const name = String(args[0]).toLowerCase();
+    const name = parseCommandName(args);
     if (name === 'select') this.database = Number(args[1]);
-    if (name === 'flushall') return { databases: Array.from({ length: databaseCount }, (_, index) => index) };
+    if (keylessCommands.has(name)) return { keys: [] };
+    if (name === 'flushall') return anyKeyEffect;
     if (name === 'flushdb') return { databases: [this.database] };
     if (name === 'function') return 'libraries';
     if (name === 'swapdb') return { databases: [Number(args[1]), Number(args[2])], isSwap: true };
     const positions =
       this.#keyPositions.get(`${name}|${String(args[1]).toLowerCase()}`) ?? this.#keyPositions.get(name);
-    if (positions === undefined || keylessCommands.has(name)) return { keys: [] };
+    if (positions === undefined) return anyKeyEffect;
     const names = positions.isMovable ? await this.#fetchKeys(args) : extractKeys(positions, args);
+    if (names.length === 0) return anyKeyEffect;
     const keys = names.map((key) => ({ database: this.database, key }));
     // `MOVE` and `COPY` can write to another database. The search for the `DB` option of `COPY` skips the two key arguments, because a key
     // could be named "db".
@@ -126,11 +142,11 @@ export class CommandEffectResolver {
     return { keys, elements: findChangedElements(args) };
   }
 
+  /** Empty if the server finds no keys in the command, or cannot parse it. */
   async #fetchKeys(args: readonly Buffer[]): Promise<readonly Buffer[]> {
-    const reply = await (await this.#serverClients.get(0)).callWith(['COMMAND', 'GETKEYS', ...args]);
-    // This invocation has no keys, for example a script that declares none.
-    if (reply instanceof RedisError || !Array.isArray(reply)) return [];
-    return (reply as readonly RedisReply[]).filter((key) => Buffer.isBuffer(key));
+    const client = await this.#serverClients.get(0);
+    const reply = await client.callExpecting(/^ERR /, ['COMMAND', 'GETKEYS', ...args]);
+    return Array.isArray(reply) ? (reply as readonly RedisReply[]).filter((key) => Buffer.isBuffer(key)) : [];
   }
 }
 

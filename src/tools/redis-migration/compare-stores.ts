@@ -20,7 +20,7 @@ import type { DatabaseClients } from './database-clients.ts';
 import { KeySource } from './key-source.ts';
 import { scanClusterKeys, scanServerKeys } from './scan-keys.ts';
 import type { NodeClients } from './node-clients.ts';
-import { ConnectionLostError, KeyMovedError } from './redis-client.ts';
+import { ConnectionLostError } from './redis-client.ts';
 import type { RedisKey } from './store-keys.ts';
 
 /** The default pauses between repeated comparisons of a key. They add up to 10 s. */
@@ -81,6 +81,7 @@ export function findComparedShard(server: DatabaseClients): Promise<Shard | unde
 export async function compareStores(options: CompareOptions): Promise<Comparison> {
   const { server, cluster, task, onDifference, pausesMs = defaultPausesMs } = options;
   const stores = { source: new KeySource(server), cluster };
+  await checkSource(server);
   const keyCounts = await withRetries(() => stores.source.fetchKeyCounts());
   const totalCount = [...keyCounts.values()].reduce((sum, keys) => sum + keys, 1);
   let comparedCount = 0;
@@ -113,10 +114,17 @@ export async function compareStores(options: CompareOptions): Promise<Comparison
       if (!(await compareAndRecord(mismatch, stores))) mismatches.push(mismatch);
     });
   }
+  await checkSource(server);
   const different = mismatches.filter(({ observedStates }) => observedStates.length <= pausesMs.length / 2);
   for (const { key, difference } of different) onDifference(key, difference);
   const inconclusive = mismatches.length - different.length;
   return { equal: comparedCount - mismatches.length, different: different.length, inconclusive };
+}
+
+/** Equal keys prove nothing on a replica that has lost its master, and the keys of a slot that changes hands may be compared by no shard. */
+async function checkSource(server: DatabaseClients): Promise<void> {
+  await withRetries(() => server.checkSlots());
+  await server.fetchReplicationState();
 }
 
 /** `none`: the cluster lacks the key, or it belongs to another shard. `extra`: the server lacks the key. */
@@ -124,6 +132,7 @@ export type Conflict = 'none' | 'equal' | 'extra' | 'collision';
 
 /** Compares the values of a key. Expiry times are ignored. */
 export async function findConflict(key: RedisKey, { source, cluster }: Stores): Promise<Conflict> {
+  if (!(await source.serves(key))) return 'none';
   try {
     const [expected, actual] = await readBothStates(key, { source, cluster });
     if (!actual.exists) return 'none';
@@ -132,7 +141,6 @@ export async function findConflict(key: RedisKey, { source, cluster }: Stores): 
       ? 'equal'
       : 'collision';
   } catch (error) {
-    if (error instanceof KeyMovedError) return 'none';
     // A value that cannot be decoded is not known to be equal.
     if (error instanceof StoreError) return 'collision';
     throw error;
@@ -159,8 +167,6 @@ async function compareAndRecord(mismatch: Mismatch, { source, cluster }: Stores)
     mismatch.difference = describeDifference(expected, actual) ?? '';
     return observedStates.some((state) => describeDifference(state, actual) === undefined);
   } catch (error) {
-    // The key has moved to another Redis Cluster shard.
-    if (error instanceof KeyMovedError) return true;
     if (!(error instanceof StoreError)) throw error;
     mismatch.difference = error.message;
     return false;

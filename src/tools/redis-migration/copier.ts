@@ -12,13 +12,13 @@ import { copyElements } from './changed-elements.ts';
 import { UnconfirmedLossError } from './collisions.ts';
 import type { DatabaseClients } from './database-clients.ts';
 import type { ExtraKeyFinder } from './extra-keys.ts';
+import { dumpLibraries } from './function-libraries.ts';
 import { copyKey, type CopyOutcome, type KeySource } from './key-source.ts';
 import { scanServerKeys } from './scan-keys.ts';
 import type { NodeClients } from './node-clients.ts';
 import type { Ownership } from './ownership.ts';
 import { PendingKeys, type PendingKey, type StreamPosition } from './pending-keys.ts';
-import { ConnectionLostError, KeyMovedError } from './redis-client.ts';
-import { RedisError } from './resp.ts';
+import { ConnectionLostError, SlotMigrationError } from './redis-client.ts';
 import { librariesKey, formatKeyId, type RedisKey } from './store-keys.ts';
 
 const pollIntervalMs = 20;
@@ -175,8 +175,6 @@ export class Copier {
       }
       this.refusedKeys.delete(keyId);
     } catch (error) {
-      // The key belongs to another Redis Cluster shard. The process that follows that shard copies it.
-      if (error instanceof KeyMovedError) return void this.refusedKeys.delete(keyId);
       // Unavailability is temporary, so retry the key instead of recording it as rejected.
       if (error instanceof KeyUnavailableError) throw new CommandFailure(error.message, { cause: error });
       if (!(error instanceof KeyRefusedError)) throw error;
@@ -216,11 +214,7 @@ export class Copier {
   async #copyLibraries(): Promise<void> {
     const { server, node, ownership, deleteExtra } = this.#options;
     for (const name of await ownership.checkLibraries()) ownership.ownLibraries.add(name);
-    const dump = await (await server.get(0)).call('FUNCTION', 'DUMP');
-    if (!Buffer.isBuffer(dump))
-      throw new KeyRefusedError(
-        dump instanceof RedisError ? dump.message : 'unexpected reply to FUNCTION DUMP',
-      );
+    const dump = await dumpLibraries(server);
     await node.sender.runIdempotent(0, 'FUNCTION', 'RESTORE', dump, deleteExtra ? 'FLUSH' : 'REPLACE');
   }
 
@@ -244,7 +238,8 @@ export class Copier {
    * that are not retryable.
    */
   async recover(error: unknown): Promise<void> {
-    if (!(error instanceof CommandFailure) || error instanceof UnconfirmedLossError) throw error;
+    const isFinal = error instanceof UnconfirmedLossError || error instanceof SlotMigrationError;
+    if (isFinal || !(error instanceof CommandFailure)) throw error;
     this.#options.onRetryableError(error);
     await sleep(retryMs);
     if (!(error instanceof ConnectionLostError)) await this.#options.node.failOver();

@@ -8,7 +8,7 @@ import { createServer as createEncryptedServer } from 'node:tls';
 
 import { DatabaseClients } from './database-clients.ts';
 
-test('an idle connection that was closed is reopened', async (context) => {
+test('an idle connection that was closed is reopened, but not after the disposal', async (context) => {
   const sockets: Socket[] = [];
   const server = createServer((socket) => {
     sockets.push(socket.on('data', () => socket.write('+OK\r\n')).on('error', () => {}));
@@ -27,6 +27,8 @@ test('an idle connection that was closed is reopened', async (context) => {
   assert.equal(one, other);
   assert.equal(String(await one.callOrThrow('PING')), 'OK');
   assert.equal(sockets.length, 2);
+  clients[Symbol.dispose]();
+  await assert.rejects(clients.get(3), /are closed/);
 });
 
 test('a server with TLS is reached by its IP and by its name', async (context) => {

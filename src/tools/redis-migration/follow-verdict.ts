@@ -28,7 +28,7 @@ export function judgeFollow(
     [!isSynced, 'Interrupted before all keys were copied. Run the same command to resume or start over.'],
     [
       isSynced && !isConfirmed,
-      'The server has not confirmed its last write, so writes may be missing. Run the same command once the server responds.',
+      'The server has not confirmed its last write, so writes may be missing. Run the same command once the server responds, and, if it is a replica, hears from its master.',
     ],
     [
       lost.length > 0,

@@ -17,7 +17,8 @@ import { LongTask } from '../long-task.ts';
 import { RetryingClient } from '../retrying-client.ts';
 import { compareStores } from './compare-stores.ts';
 import { DatabaseClients } from './database-clients.ts';
-import { toClusterExpiry, follow } from './follower.ts';
+import { follow } from './follower.ts';
+import { toClusterExpiry } from './load-snapshot.ts';
 import { NodeClients } from './node-clients.ts';
 import type { RedisServer } from './redis-client.ts';
 import { formatKey } from './store-keys.ts';
@@ -267,23 +268,14 @@ test('a silent server is never 0.0 s behind', async (t) => {
   assert.equal((await stop()).isConfirmed, false);
 });
 
-test('a server with one database is followed, and of a Redis Cluster only what the server has', async (t) => {
+test('a server with one database is followed', async (t) => {
   const [server, cluster] = await bothSides(t);
-  server.intercept = ([name, key = '']) => {
-    if (name === 'SELECT') return '-ERR DB index is out of range';
-    return key.startsWith('other') ? '-MOVED 1 127.0.0.1:1' : undefined;
-  };
+  server.intercept = ([name]) => (name === 'SELECT' ? '-ERR DB index is out of range' : undefined);
   await server.write('SET', 'a', '1');
-  await cluster.request('PUT', '/kv/other', { body: '1' });
   await cluster.request('PUT', '/kv/@db3%2Fown', { body: '1' });
   const { stop, shown } = startFollower(t, server, cluster, true, true);
   await until(() => shown() !== '' && valueIn(cluster, '@db3/own') === undefined);
-  // The key was moved away.
-  server.propagate('DEL', 'other');
-  await server.write('SET', 'last', '1');
-  await until(() => valueIn(cluster, 'last') === '1');
-  assert.deepEqual((await stop()).refused, new Map());
-  assert.equal(valueIn(cluster, 'other'), '1');
+  assert.deepEqual([(await stop()).refused, valueIn(cluster, 'a')], [new Map(), '1']);
 });
 
 test('a value of a newer server version does not block other keys', async (t) => {

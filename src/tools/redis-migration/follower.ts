@@ -16,15 +16,22 @@ import { databaseCount } from '../../redis/command/database.ts';
 import { formatAddress } from '../../program/address.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { printDiagnostic } from '../../program/terminal.ts';
-import { importKeys, type ImportEntry } from '../import-keys.ts';
 import type { LongTask } from '../long-task.ts';
 import { KeyRefusedError } from '../retrying-client.ts';
 import { describeShard, type Shard } from './cluster-shard.ts';
-import { fetchLibraries, UnconfirmedLossError } from './collisions.ts';
-import { CommandEffectResolver, restrictToScope, ScopeCrossedError } from './command-effects.ts';
+import { UnconfirmedLossError } from './collisions.ts';
+import {
+  CommandEffectResolver,
+  findCrossing,
+  parseCommandName,
+  restrictToScope,
+  ScopeCrossedError,
+  type CommandEffect,
+} from './command-effects.ts';
 import { Copier } from './copier.ts';
 import { DatabaseClients } from './database-clients.ts';
 import { ExtraKeyFinder } from './extra-keys.ts';
+import { fetchLibraries } from './function-libraries.ts';
 import { KeyScope } from './key-scope.ts';
 import { KeySource } from './key-source.ts';
 import { scanServerKeys } from './scan-keys.ts';
@@ -32,13 +39,18 @@ import { NodeClients, type NodeOptions } from './node-clients.ts';
 import { Ownership } from './ownership.ts';
 import { IncrementalReader } from './incremental-reader.ts';
 import { SpooledSnapshot } from './spooled-snapshot.ts';
-import { ConnectionLostError, ServerBusyError, type RedisServer } from './redis-client.ts';
-import { toImportEntry } from './redis-file.ts';
+import {
+  ConnectionLostError,
+  ServerBusyError,
+  SlotMigrationError,
+  type RedisServer,
+} from './redis-client.ts';
 import { ReplicationClient } from './replication-client.ts';
 import { CheckpointStore, type FollowerCheckpoint } from './checkpoint-store.ts';
-import { countKeys, parseInfo, type ServerState } from './server-state.ts';
+import { countKeys, type ServerState } from './server-state.ts';
 import { SettledOffsetTracker } from './settled-offset-tracker.ts';
-import { readSnapshot } from './rdb-reader.ts';
+import { loadSnapshot } from './load-snapshot.ts';
+import { readStreamDatabase } from './rdb-reader.ts';
 import { decodeKeyId, librariesKey, encodeKeyId, formatKey, type RedisKey } from './store-keys.ts';
 
 const pollIntervalMs = 20;
@@ -51,6 +63,8 @@ const saveIntervalMs = 1_000;
  * reported as lag, instead of `0.0 s behind`.
  */
 const unresponsiveAfterMs = 3_000;
+/** How long to wait for a heartbeat from the master of a replica. By default, a master sends one every ten seconds. */
+const heartbeatTimeoutMs = 30_000;
 /** If the cluster rejects more keys than this, the saved position is marked as invalid, and a restart needs a full sync. */
 const refusedKeysMax = 1_000;
 /** The server is assumed to have lost data if, after a reconnect, its key count is below this fraction of the previous count. */
@@ -96,25 +110,6 @@ export async function follow(options: FollowOptions): Promise<FollowResult> {
   return await new Follower(options, { server, node }).run();
 }
 
-/** How far the server's clock and the cluster's clock are ahead of the local clock. */
-interface ClockOffsets {
-  readonly serverAheadMs: number;
-  readonly clusterAheadMs: number;
-}
-
-/**
- * Converts an expiry time from the server's clock to the cluster's clock. Returns 0 for no expiry, and undefined if the time has passed.
- */
-export function toClusterExpiry(
-  expiresAtMs: number,
-  clockOffsets: ClockOffsets,
-  nowMs: number,
-): number | undefined {
-  if (expiresAtMs === 0) return 0;
-  const localMs = expiresAtMs - clockOffsets.serverAheadMs;
-  return localMs <= nowMs ? undefined : localMs + clockOffsets.clusterAheadMs;
-}
-
 interface Clients {
   readonly server: DatabaseClients;
   readonly node: NodeClients;
@@ -156,11 +151,17 @@ class Follower {
   #crossingError: ScopeCrossedError | undefined;
   #hasConnected = false;
   #shard: Shard | undefined;
+  /** The `ShardSlots.id` of the server. */
+  #slots = '';
+  #isServerReplica = false;
+  /** The number of `PING` commands in the stream. Only a master sends them, and replicas pass them on. */
+  #heartbeatCount = 0;
   /** The last time at which the follower was caught up with the server. */
   #caughtUpAtMs = 0;
   /** The server's key count at `#caughtUpAtMs`. */
   #serverKeyCount = 0;
   #lastErrorMessage = '';
+  #hasPollFailed = false;
 
   constructor(options: FollowOptions, clients: Clients) {
     const { deleteExtra, acceptLoss = false } = options;
@@ -196,10 +197,10 @@ class Follower {
     backgroundTasks.catch(() => undefined);
     try {
       await Promise.race([backgroundTasks, this.#waitForInterrupt()]);
-      const isConfirmed = (await Promise.race([backgroundTasks, this.#readLastChanges()])) === true;
+      const hasReadAll = (await Promise.race([backgroundTasks, this.#readLastChanges()])) === true;
       const isSynced = (await Promise.race([backgroundTasks, this.#drain()])) === true;
-      const isCheckable = isSynced && isConfirmed && this.#unresponsiveMs === 0;
-      const lost = isCheckable ? await Promise.race([backgroundTasks, this.#findLostKeys()]) : [];
+      const lost = isSynced && hasReadAll ? await Promise.race([backgroundTasks, this.#findLostKeys()]) : [];
+      const isConfirmed = hasReadAll && lost !== undefined;
       this.#abortController.abort();
       copier.stop();
       await Promise.all([copyTask, this.#saveTask, this.#loadTask.catch(() => undefined)]);
@@ -217,6 +218,8 @@ class Follower {
     } finally {
       this.#abortController.abort();
       copier.stop();
+      // A copy in flight would reopen connections, which keep the process alive.
+      await copier.pause();
     }
   }
 
@@ -230,7 +233,23 @@ class Follower {
   /** Reads the changes that the server has made so far. Returns false if that fails, so that some changes may be missing. */
   async #readLastChanges(): Promise<boolean> {
     if (!this.#isInitialSyncDone || this.#unresponsiveMs > 0) return false;
-    return await Promise.race([this.#pollServer(), sleep(unresponsiveAfterMs, false, { ref: false })]);
+    if (!(await Promise.race([this.#pollServer(), sleep(unresponsiveAfterMs, false, { ref: false })])))
+      return false;
+    return !this.#isServerReplica || (await this.#waitForHeartbeat());
+  }
+
+  /**
+   * A replica reports its link as up for a minute after its master has become unreachable. Only a new heartbeat, which follows the master's
+   * earlier writes in the stream, shows that the link works. Returns false if none arrives.
+   */
+  async #waitForHeartbeat(): Promise<boolean> {
+    printDiagnostic("The server is a replica: waiting for its master's next heartbeat.");
+    const [count, deadlineMs] = [this.#heartbeatCount, performance.now() + heartbeatTimeoutMs];
+    while (this.#heartbeatCount === count) {
+      if (this.#unresponsiveMs > 0 || performance.now() > deadlineMs) return false;
+      await sleep(pollIntervalMs);
+    }
+    return true;
   }
 
   /**
@@ -242,15 +261,19 @@ class Follower {
     const copier = this.#copier;
     // A key that no change has queued, such as one that the previous run could not write, may be at the end offset itself.
     while ((copier.oldestChange?.position.offset ?? Infinity) <= endOffset) {
-      if (copier.failure instanceof ConnectionLostError) return false;
+      if (copier.failure instanceof ConnectionLostError || this.#abortController.signal.aborted) return false;
       await sleep(pollIntervalMs);
     }
     // A full sync that has started meanwhile empties the queue without copying it.
     return this.#isInitialSyncDone;
   }
 
-  /** Samples keys and returns any that the cluster has lost, for example in a flush. The replication stream cannot reveal such a loss. */
-  async #findLostKeys(): Promise<readonly RedisKey[]> {
+  /**
+   * Samples keys and returns any that the cluster has lost, for example in a flush. The replication stream cannot reveal such a loss. Returns
+   * undefined if the server does not respond.
+   */
+  async #findLostKeys(): Promise<readonly RedisKey[] | undefined> {
+    if (this.#unresponsiveMs > 0) return undefined;
     const copier = this.#copier;
     const filterLost = async (keys: readonly RedisKey[]): Promise<readonly RedisKey[]> => {
       await this.#waitUntilCaughtUp();
@@ -265,8 +288,7 @@ class Follower {
       // Check twice, because a key that clients keep creating and deleting may appear lost in a single check.
       return await filterLost(await filterLost(await this.#sampleKeys()));
     } catch (error) {
-      // The server may have been shut down after its last change. The check is then skipped.
-      if (error instanceof ConnectionLostError) return [];
+      if (error instanceof ConnectionLostError) return undefined;
       throw error;
     }
   }
@@ -296,8 +318,11 @@ class Follower {
 
   /** Connects to the server, resumes replication or runs a full sync, and then reads changes until the connection is lost. */
   async #replicate(): Promise<void> {
+    const { server } = this.#clients;
+    this.#slots = (await server.getSlots()).id;
     if (this.#missingKeys === undefined) await this.#readCheckpoint();
-    const position = this.#isInitialSyncDone ? this.#position : this.#resumePosition;
+    const savedPosition = this.#resumePosition?.slots === this.#slots ? this.#resumePosition : undefined;
+    const position = this.#isInitialSyncDone ? this.#position : savedPosition;
     using replication = await ReplicationClient.open(
       this.#options.server,
       position,
@@ -305,7 +330,6 @@ class Follower {
     );
     this.#shard = replication.state.shard;
     if (!this.#hasConnected && this.#shard !== undefined) printDiagnostic(describeShard(this.#shard));
-    const { server } = this.#clients;
     if (!this.#hasConnected && !server.scope.isWhole && (await fetchLibraries(server)).size > 0)
       printDiagnostic(
         "The server's function libraries belong to no scope, and are not copied. Load those that the application needs.",
@@ -391,15 +415,25 @@ class Follower {
     if (this.#isInitialSyncDone) this.#resumePosition = this.#copiedPosition;
     const resumePosition = this.#resumePosition;
     if (resumePosition !== undefined) {
-      printDiagnostic('The server no longer has all changes since the saved position: starting a full sync.');
+      printDiagnostic(
+        resumePosition.slots === this.#slots
+          ? 'The server no longer has all changes since the saved position: starting a full sync.'
+          : 'The saved position is from before a resharding or an upgrade: starting a full sync.',
+      );
       await this.#checkRollback(resumePosition, replication.state);
       await this.#checkKeyCount(resumePosition, replication.state);
     }
     this.#isInitialSyncDone = false;
     this.#clients.server.pinToRunId(replication.state.runId);
     await using snapshot = await SpooledSnapshot.receive(await replication.receiveSnapshot(), this.#options);
+    const database = await readStreamDatabase(new IncrementalReader(snapshot.chunks()));
+    // A master starts its stream with a `SELECT`.
+    if (database === undefined && replication.state.isReplica)
+      throw new CommandFailure(
+        `${this.#serverName} is a replica, and its snapshot does not name the database of the next changes. Follow its master instead.`,
+      );
     copier.clear();
-    const startPosition = { ...replication.position, database: 0 };
+    const startPosition = { ...replication.position, database: database ?? 0 };
     this.#startReading(replication, startPosition.database);
     const unreadBytes =
       resumePosition?.id === startPosition.id ? startPosition.offset - resumePosition.offset : 0;
@@ -417,7 +451,13 @@ class Follower {
     this.#settledTracker = new SettledOffsetTracker();
     this.#serverKeyCount = countKeys(scope.toClusterCounts(replication.state.keyCounts));
     for (const key of extraKeys) copier.pendingKeys.add(key, startPosition);
-    await this.#loadSnapshot(snapshot);
+    await loadSnapshot(snapshot, {
+      ...this.#clients,
+      task: this.#options.task,
+      copier,
+      ownership: this.#ownership,
+      getPosition: () => this.#position,
+    });
     if (this.#options.task.isInterrupted) return;
     printDiagnostic(
       `Loaded the snapshot into the cluster (${copier.copiedCount} keys). Now following changes.`,
@@ -473,70 +513,6 @@ class Follower {
     );
   }
 
-  async #loadSnapshot(snapshot: SpooledSnapshot): Promise<void> {
-    const { task } = this.#options;
-    const { server, node } = this.#clients;
-    const clockOffsets = {
-      serverAheadMs: await server.measureClockOffsetMs(),
-      clusterAheadMs: node.clockAheadMs,
-    };
-    for (let from: number | undefined = 1; from !== undefined && !task.isInterrupted;) {
-      const { counts, next, failure } = await importKeys({
-        client: node.client,
-        task,
-        from,
-        skipErrors: true,
-        overwrite: false,
-        entries: this.#snapshotEntries(new IncrementalReader(snapshot.chunks()), clockOffsets),
-        progress: () => snapshot.fractionRead,
-        onError: (keyId, reason, error) => {
-          this.#copier.recordRefusal(keyId, reason);
-          // The key is copied again after the snapshot, so that it does not hold up the other keys. If that fails too, it is released.
-          if (error instanceof KeyRefusedError)
-            this.#copier.pendingKeys.add(decodeKeyId(keyId), this.#position);
-        },
-      });
-      this.#copier.copiedCount += counts.written;
-      from = next;
-      if (failure !== undefined) await this.#copier.recover(failure);
-    }
-  }
-
-  /**
-   * Yields the snapshot's entries. A key that has expired since the snapshot was taken is not yielded. It is queued to be copied from the
-   * server, which deletes any older value in the cluster.
-   */
-  async *#snapshotEntries(input: IncrementalReader, clockOffsets: ClockOffsets): AsyncGenerator<ImportEntry> {
-    const { pendingKeys } = this.#copier;
-    const { scope } = this.#source;
-    let number = 0;
-    try {
-      for await (const serverEntry of readSnapshot(input)) {
-        number++;
-        if ('code' in serverEntry) {
-          if (scope.isWhole) pendingKeys.add(librariesKey, this.#position);
-          continue;
-        }
-        const entry = scope.toClusterKey(serverEntry);
-        if (entry === undefined) continue;
-        const expiresAtMs = toClusterExpiry(entry.expiresAtMs, clockOffsets, Date.now());
-        if (expiresAtMs === undefined) pendingKeys.add(entry, this.#position);
-        else {
-          const withExpiry = { ...entry, expiresAtMs };
-          yield {
-            ...toImportEntry(withExpiry, number, this.#clients.node.sender),
-            name: () => encodeKeyId(entry),
-            check: () => this.#ownership.claim(entry),
-          };
-        }
-      }
-    } catch (error) {
-      if (!(error instanceof CommandFailure)) throw error;
-      printDiagnostic(`${error.message} Falling back to copying each key from the server.`);
-      this.#copier.scheduleScan(allDatabases, { needsRecopy: true, position: this.#position });
-    }
-  }
-
   #startCopying(): void {
     this.#missingKeys = [];
     [this.#isLoading, this.#hasWritten] = [false, true];
@@ -554,26 +530,36 @@ class Follower {
   }
 
   async #readChanges(replication: ReplicationClient): Promise<void> {
-    const copier = this.#copier;
+    const { scope } = this.#source;
     const resolver = await CommandEffectResolver.create(this.#clients.server, this.#position.database);
     for (;;) {
-      const { args, position } = await replication.nextCommand();
-      const { effect, crossing } = restrictToScope(await resolver.resolve(args), this.#source.scope);
+      // A transaction is read whole, so that no saved position lies inside one.
+      const commands = await replication.nextTransaction();
+      const effects: CommandEffect[] = [];
+      for (const args of commands) effects.push(await resolver.resolve(args));
       // A newer connection has replaced this one.
       if (this.#replication !== replication) return;
-      if (crossing !== undefined && this.#options.allowsCrossing !== true) {
-        this.#crossingError = new ScopeCrossedError(args[0], crossing);
+      const name = parseCommandName(commands[0] ?? []);
+      const crossing = this.#options.allowsCrossing === true ? undefined : findCrossing(effects, scope);
+      if (crossing !== undefined) {
+        this.#crossingError = new ScopeCrossedError(name, crossing);
         throw this.#crossingError;
       }
-      const previousPosition = this.#position;
-      if (effect === 'libraries') copier.pendingKeys.add(librariesKey, previousPosition);
-      else if ('databases' in effect)
-        copier.scheduleScan(effect.databases, { needsRecopy: true, position: previousPosition });
-      else for (const key of effect.keys) copier.pendingKeys.add(key, previousPosition, effect.elements);
+      const { position } = replication;
+      for (const effect of effects) this.#queue(restrictToScope(effect, scope), position.offset);
       this.#position = { ...position, database: resolver.database };
-      if (effect === 'libraries' || 'databases' in effect || effect.keys.length > 0)
-        this.#settledTracker.record(position.offset, performance.now());
+      if (name === 'ping') this.#heartbeatCount++;
     }
+  }
+
+  /** Queues a change that lies between the current position and `endOffset`. */
+  #queue(effect: CommandEffect, endOffset: number): void {
+    const [copier, position] = [this.#copier, this.#position];
+    if (effect === 'libraries') copier.pendingKeys.add(librariesKey, position);
+    else if ('databases' in effect) copier.scheduleScan(effect.databases, { needsRecopy: true, position });
+    else if (effect.keys.length === 0) return;
+    else for (const key of effect.keys) copier.pendingKeys.add(key, position, effect.elements);
+    this.#settledTracker.record(endOffset, performance.now());
   }
 
   /** Resolves once the follower has read every change that the server made before the call. */
@@ -585,10 +571,13 @@ class Follower {
     // Wait one tick, so that concurrent callers share a single `INFO` request.
     await yieldToEventLoop();
     this.#catchUpTask = undefined;
-    const client = await this.#clients.server.get(0);
-    const { offset } = parseInfo(String(await client.callOrThrow('INFO', 'replication')));
+    const { replicationId, offset, isReplica } = await this.#clients.server.fetchReplicationState();
+    this.#isServerReplica = isReplica;
+    // Offsets of different ids are not comparable. A server that changes its id disconnects its replicas.
+    if (replicationId !== this.#position.id)
+      throw new ConnectionLostError(`${this.#serverName} has a new replication id.`);
     while (this.#position.offset < offset) {
-      if (this.#replication === undefined)
+      if (this.#replication?.id !== replicationId)
         throw new ConnectionLostError(`${this.#serverName} has closed the connection.`);
       await sleep(1);
     }
@@ -599,11 +588,14 @@ class Follower {
     const atMs = performance.now();
     try {
       await this.#waitUntilCaughtUp();
-      this.#caughtUpAtMs = atMs;
+      await this.#clients.server.checkSlots();
+      [this.#caughtUpAtMs, this.#hasPollFailed] = [atMs, false];
       this.#serverKeyCount = countKeys(await this.#source.fetchKeyCounts());
       return true;
     } catch (error) {
-      if (!(error instanceof CommandFailure)) throw error;
+      if (!(error instanceof CommandFailure) || error instanceof SlotMigrationError) throw error;
+      if (error instanceof ServerBusyError && !this.#hasPollFailed) this.#reportError(error);
+      this.#hasPollFailed = error instanceof ServerBusyError;
       return false;
     }
   }
@@ -616,7 +608,7 @@ class Follower {
   /** The position up to which all changes have been copied to the cluster. */
   get #copiedPosition(): FollowerCheckpoint {
     const { id, offset, database } = this.#position;
-    return { id, offset, database, ...this.#copier.oldestChange?.position };
+    return { id, offset, database, slots: this.#slots, ...this.#copier.oldestChange?.position };
   }
 
   async #checkpointLoop(): Promise<void> {

@@ -7,7 +7,6 @@ import { withRecordExpiry } from '../../values/field-expiry.ts';
 import { KeyRefusedError, type RetryingClient } from '../retrying-client.ts';
 import { writeVersion, type KeyVersion } from '../version-writer.ts';
 import { NoSuchDatabaseError, type DatabaseClients } from './database-clients.ts';
-import { KeyMovedError } from './redis-client.ts';
 import type { CommandSender } from './command-sender.ts';
 import type { KeyScope } from './key-scope.ts';
 import { parseStoredValue } from './parse-dump.ts';
@@ -56,20 +55,22 @@ export class KeySource {
     return keys.filter((_, index) => areMissing[index]);
   }
 
+  /** Whether the key belongs to this server, rather than to another Redis Cluster shard. */
+  async serves({ key }: RedisKey): Promise<boolean> {
+    return (await this.#serverClients.getSlots()).has(key);
+  }
+
   async #isMissing({ database, key }: RedisKey): Promise<boolean> {
+    if (!(await this.serves({ database, key }))) return false;
     try {
       return (await (await this.#serverClients.get(database)).callOrThrow('EXISTS', key)) === 0;
     } catch (error) {
-      if (error instanceof KeyMovedError) return false;
       if (error instanceof NoSuchDatabaseError) return true;
       throw error;
     }
   }
 
-  /**
-   * Reads a key; `value` is undefined if the key does not exist. Throws `KeyMovedError` if the key belongs to another Redis Cluster shard,
-   * or `StoreError` if mini-dynamo does not support the value.
-   */
+  /** Reads a key; `value` is undefined if the key does not exist. Throws `StoreError` if mini-dynamo does not support the value. */
   async read({ database, key }: RedisKey): Promise<KeyVersion> {
     const storedKey = toValidStoredKey({ database, key });
     const client = await this.#serverClients.get(database).catch((error: unknown) => {

@@ -28,6 +28,7 @@ export class NodeClients implements Disposable {
   redisClients: DatabaseClients;
   /** The node's clock minus the local clock. */
   clockAheadMs = 0;
+  #isDisposed = false;
   #pendingFailover: Promise<void> | undefined;
 
   private constructor(options: NodeOptions, node: RedisServer) {
@@ -63,7 +64,7 @@ export class NodeClients implements Disposable {
         return await work(this);
       } catch (error) {
         const isTransient = error instanceof CommandFailure && !(error instanceof KeyRefusedError);
-        if (!isTransient || attempt === attemptsMax) throw error;
+        if (!isTransient || attempt === attemptsMax || this.#isDisposed) throw error;
         await sleep(retryMs);
         // A concurrent request may have failed over already.
         if (!(error instanceof ServerBusyError) && this.client === client) await this.failOver();
@@ -79,11 +80,18 @@ export class NodeClients implements Disposable {
       if (error instanceof CommandFailure) return;
       throw error;
     }
-    this[Symbol.dispose]();
+    // Nothing would close new clients, so they would keep the process alive.
+    if (this.#isDisposed) return;
+    this.#closeClients();
     [this.client, this.sender, this.redisClients] = this.#createClients(node);
   }
 
   [Symbol.dispose](): void {
+    this.#isDisposed = true;
+    this.#closeClients();
+  }
+
+  #closeClients(): void {
     for (const client of [this.client, this.sender, this.redisClients]) client[Symbol.dispose]();
   }
 

@@ -6,11 +6,13 @@
  */
 
 import { KeyRefusedError } from '../retrying-client.ts';
-import { fetchLibraries, UnconfirmedLossError, type Sides } from './collisions.ts';
+import { UnconfirmedLossError, type Sides } from './collisions.ts';
 import { findConflict } from './compare-stores.ts';
+import { fetchLibraries } from './function-libraries.ts';
 import { hashKey, KeyHashSet } from './key-hash-set.ts';
 import { KeySource } from './key-source.ts';
-import { encodeKeyId, isStorable, type RedisKey } from './store-keys.ts';
+import { SlotMigrationError } from './redis-client.ts';
+import { encodeKeyId, formatKey, isStorable, type RedisKey } from './store-keys.ts';
 
 export interface OwnershipOptions extends Sides {
   /** The name of the server in messages. */
@@ -73,9 +75,11 @@ export class Ownership {
     if (missing.length > 0) this.release(key);
   }
 
-  /** Must precede every write or delete of a key. Throws `KeyRefusedError` if the key is foreign. */
+  /** Must precede every write or delete of a key. Throws `KeyRefusedError` if the key is foreign, or `SlotMigrationError`. */
   async claim(key: RedisKey): Promise<void> {
-    const { acceptLoss, checkpointStore } = this.#options;
+    const { server, acceptLoss, checkpointStore } = this.#options;
+    if (!(await server.getSlots()).has(key.key))
+      throw new SlotMigrationError(`${formatKey(key)} has arrived from another shard`);
     if (!isStorable(key) || this.isOwn(key)) return;
     if (!acceptLoss && (this.isKnownForeign(key) || (await this.#isForeign(key)))) {
       this.markForeign(key);

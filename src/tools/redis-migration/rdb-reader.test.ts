@@ -9,7 +9,7 @@ import { SortedSet } from '../../values/collections/sorted-set.ts';
 import { streams } from '../../../test/support/values/random-streams.ts';
 import { computeCrc64 } from '../../redis/data-types/dump/crc64.ts';
 import { encodeDump } from '../../redis/data-types/dump/dump-codec.ts';
-import { encodeLength } from '../../redis/data-types/dump/dump-primitives.ts';
+import { encodeLength, encodeText } from '../../redis/data-types/dump/dump-primitives.ts';
 import { decodeCollection, type Collection } from '../../values/collection-codec.ts';
 import { appendChunk } from '../../values/collection-chunks.ts';
 import { collectionToJson } from '../../values/json-value.ts';
@@ -19,7 +19,7 @@ import { Stream } from '../../values/streams/stream.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { IncrementalReader } from './incremental-reader.ts';
-import { readSnapshot, UnknownValueTypeError, type SnapshotEntry } from './rdb-reader.ts';
+import { readSnapshot, readStreamDatabase, UnknownValueTypeError, type SnapshotEntry } from './rdb-reader.ts';
 
 /** Snapshots of equal keys by several servers. */
 const saved = [
@@ -306,4 +306,22 @@ test('oversized values are skipped without being buffered, and the other values 
     ['l', '1 element was skipped: the value exceeds the maximum size of 64 MiB'],
     ['b', 'x'],
   ]);
+});
+
+test('the database of the stream is found among any auxiliary fields, and never in a part of them', async () => {
+  const encodeField = (texts: readonly Uint8Array[]): Buffer =>
+    Buffer.concat([Buffer.of(0xfa), ...texts.flatMap(encodeText)]);
+  const fields = fc.array(fc.tuple(fc.uint8Array(), fc.uint8Array()).map(encodeField));
+  await fc.assert(
+    fc.asyncProperty(fields, fc.nat(127), fc.nat(), async (others, database, cut) => {
+      const start = Buffer.concat([Buffer.from('REDIS0012'), ...others]);
+      // Redis stores a small number as the byte 0xc0 and its value.
+      const field = [Buffer.of(0xfa), ...encodeText('repl-stream-db'), Buffer.of(0xc0, database)];
+      const bytes = Buffer.concat([start, ...field]);
+      assert.equal(await readStreamDatabase(readerOf(bytes, 7)), database);
+      for (const other of [bytes.subarray(0, cut % bytes.length), Buffer.concat([start, Buffer.of(0xfe, 0)])])
+        assert.equal(await readStreamDatabase(readerOf(other, 7)), undefined);
+    }),
+    { seed: 1 },
+  );
 });

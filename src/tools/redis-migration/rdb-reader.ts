@@ -176,6 +176,24 @@ export async function* readSnapshot(
   throw new CommandFailure('The input is corrupt: its checksum is wrong.');
 }
 
+/**
+ * Reads the database that is selected where the replication stream continues the snapshot (`repl-stream-db`). A replica passes on its
+ * master's stream, and adds no `SELECT`. Returns undefined unless the auxiliary fields at the start of the snapshot name the database.
+ */
+export async function readStreamDatabase(input: IncrementalReader): Promise<number | undefined> {
+  try {
+    if (!magicPattern.test(await input.read((reader) => reader.text(magicBytes)))) return undefined;
+    while ((await input.read((reader) => reader.byte())) === opcodes.auxiliary) {
+      const [name, value] = [String(await input.read(readBuffer)), String(await input.read(readBuffer))];
+      if (name === 'repl-stream-db' && /^\d+$/.test(value)) return Number(value);
+    }
+  } catch (error) {
+    // `readSnapshot` reports the corruption.
+    if (![RangeError, CommandError, CommandFailure].some((kind) => error instanceof kind)) throw error;
+  }
+  return undefined;
+}
+
 /** Reads auxiliary fields. Most are server metadata, but some identify another server's dialect, or belong to the preceding key. */
 class AuxiliaryFields {
   previousKey: SnapshotKey | undefined;

@@ -38,8 +38,24 @@ export class ConnectionLostError extends CommandFailure {}
 /** The server is temporarily unavailable; a retry may succeed. */
 export class ServerBusyError extends ConnectionLostError {}
 
-/** The key belongs to another Redis Cluster shard (`MOVED` or `ASK`). */
-export class KeyMovedError extends CommandFailure {}
+/**
+ * A hash slot of a Redis Cluster is migrating, or has migrated. Each shard's stream has only a part of the changes of such a slot, and two
+ * followers would write its keys in no defined order. So this error is never retried.
+ */
+export class SlotMigrationError extends CommandFailure {
+  constructor(evidence: string) {
+    super(
+      `The Redis Cluster is being resharded: ${evidence}.\n` +
+        'Once that has ended, run follow again for every master. It may need --accept-loss, to replace the copies of keys that have moved.',
+    );
+  }
+}
+
+/** Matches the errors by which a server says that it lacks a command, or does not let this user run it. */
+export const unavailableCommandPattern = /^(?:NOPERM|ERR unknown (?:sub)?command)\b/i;
+const transientErrorPattern = /^(?:LOADING|MASTERDOWN|CLUSTERDOWN|BUSY|TRYAGAIN|NOT_READY|NOQUORUM)\b/;
+
+type RedisValue = Exclude<RedisReply, RedisError>;
 
 export class RedisClient implements Disposable {
   /** The raw incoming bytes, for reading a replication stream. Read them only while no command is waiting for a reply. */
@@ -107,23 +123,39 @@ export class RedisClient implements Disposable {
     return await reply;
   }
 
-  /**
-   * Like `call`, but throws on an error reply: `ServerBusyError` for a transient error, `KeyMovedError` for a redirect, and `UsageFailure`
-   * otherwise.
-   */
-  async callOrThrow(...args: readonly Arg[]): Promise<Exclude<RedisReply, RedisError>> {
-    const reply = await this.call(...args);
-    if (!(reply instanceof RedisError)) return reply;
-    const isTransient = /^(?:LOADING|MASTERDOWN|CLUSTERDOWN|BUSY|NOT_READY|NOQUORUM)\b/.test(reply.message);
-    // A server that lacks `AUTH` quotes the command's arguments.
-    const reason = args[0] === 'AUTH' ? reply.message.replace(/, with args .*/s, '') : reply.message;
-    const text = `${this.#serverName} rejected ${String(args[0])}: ${reason}`;
-    if (/^(?:MOVED|ASK)\b/.test(reply.message)) throw new KeyMovedError(text);
-    throw isTransient ? new ServerBusyError(text) : new UsageFailure(text);
+  /** Like `call`, but throws on an error reply (`#interpret`). */
+  async callOrThrow(...args: readonly Arg[]): Promise<RedisValue> {
+    return this.#interpret(args, await this.callWith(args));
+  }
+
+  /** Like `callOrThrow`, but returns an error that matches `expected`. The caller must know what each such error means. */
+  async callExpecting(expected: RegExp, args: readonly Arg[]): Promise<RedisReply> {
+    const reply = await this.callWith(args);
+    return reply instanceof RedisError && expected.test(reply.message) ? reply : this.#interpret(args, reply);
+  }
+
+  /** Like `callOrThrow`, for a command that replies with an array. Throws `CommandFailure` on any other reply. */
+  async callForList(...args: readonly Arg[]): Promise<readonly RedisReply[]> {
+    const reply = await this.callOrThrow(...args);
+    if (Array.isArray(reply)) return reply as readonly RedisReply[];
+    throw new CommandFailure(`${this.#serverName} sent an unexpected reply to ${String(args[0])}.`);
   }
 
   [Symbol.dispose](): void {
     this.#socket.destroy();
+  }
+
+  /**
+   * Decides what a reply means. An error says nothing about the data, so it never becomes a value: this throws `ServerBusyError` if a retry
+   * may succeed, `SlotMigrationError` for a redirect, and `UsageFailure` for any other error.
+   */
+  #interpret([name]: readonly Arg[], reply: RedisReply): RedisValue {
+    if (!(reply instanceof RedisError)) return reply;
+    // A server that lacks `AUTH` quotes the command's arguments.
+    const reason = name === 'AUTH' ? reply.message.replace(/, with args .*/s, '') : reply.message;
+    const text = `${this.#serverName} rejected ${String(name)}: ${reason}`;
+    if (/^(?:MOVED|ASK)\b/.test(reason)) throw new SlotMigrationError(text);
+    throw transientErrorPattern.test(reason) ? new ServerBusyError(text) : new UsageFailure(text);
   }
 
   async #readReplies(): Promise<void> {

@@ -10,18 +10,13 @@ import { CommandFailure } from '../../program/command-failure.ts';
 import { RedisClient, ServerBusyError, type RedisServer } from './redis-client.ts';
 import { readCommand, readLine } from './resp.ts';
 import { findShard, type Shard } from './cluster-shard.ts';
+import { parseCommandName } from './command-effects.ts';
 import { parseInfo, type ServerState } from './server-state.ts';
 
 export interface ReplicationPosition {
   /** The replication id. After a failover, the promoted replica still accepts it. */
   readonly id: string;
   readonly offset: number;
-}
-
-export interface ReplicatedCommand {
-  readonly args: readonly Buffer[];
-  /** The position after the command. */
-  readonly position: ReplicationPosition;
 }
 
 /**
@@ -95,7 +90,7 @@ export class ReplicationClient implements Disposable {
   }
 
   /**
-   * Starts receiving the snapshot, which must be read completely before `next` is called. `bytes` is undefined if the size is not known in
+   * Starts receiving the snapshot, which must be read completely before `nextTransaction` is called. `bytes` is undefined if the size is not known in
    * advance.
    */
   async receiveSnapshot(): Promise<{
@@ -115,11 +110,18 @@ export class ReplicationClient implements Disposable {
     };
   }
 
-  /** Reads the next command. Throws `ConnectionLostError` if the connection fails. */
-  async nextCommand(): Promise<ReplicatedCommand> {
-    const args = await this.#client.input.read(readCommand);
-    if (String(args[0]).toLowerCase() === 'replconf') this.#acknowledge();
-    return { args, position: this.position };
+  /** Reads the next command, or all commands from `MULTI` to `EXEC`. Throws `ConnectionLostError` if the connection fails. */
+  async nextTransaction(): Promise<readonly (readonly Buffer[])[]> {
+    const commands: (readonly Buffer[])[] = [];
+    let isOpen = false;
+    do {
+      const args = await this.#client.input.read(readCommand);
+      const name = parseCommandName(args);
+      if (name === 'replconf') this.#acknowledge();
+      if (name === 'multi' || name === 'exec') isOpen = name === 'multi';
+      commands.push(args);
+    } while (isOpen);
+    return commands;
   }
 
   [Symbol.dispose](): void {

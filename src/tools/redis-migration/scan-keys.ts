@@ -17,8 +17,7 @@ export async function* scanServerKeys(
   let cursor = '0';
   do {
     const client = await server.get(database);
-    const reply = await client.callOrThrow('SCAN', cursor, 'COUNT', scanCount);
-    const [next, names] = Array.isArray(reply) ? (reply as readonly RedisReply[]) : [];
+    const [next, names] = await client.callForList('SCAN', cursor, 'COUNT', scanCount);
     const keyNames = Array.isArray(names) ? (names as readonly RedisReply[]) : [];
     yield keyNames
       .filter((name) => Buffer.isBuffer(name))

@@ -3,8 +3,13 @@
 export interface ServerState {
   /** The `run_id`, which changes whenever the server restarts. */
   readonly runId: string;
+  /** The replication id (`master_replid`), to which the offset belongs. */
+  readonly replicationId: string;
   /** The replication offset (`master_repl_offset`). */
   readonly offset: number;
+  readonly isReplica: boolean;
+  /** Whether the server is a replica whose link to its master is down. */
+  readonly hasLostMaster: boolean;
   /** The number of keys in each non-empty database. */
   readonly keyCounts: ReadonlyMap<number, number>;
   /**
@@ -36,11 +41,16 @@ export function parseInfo(info: string): ServerState {
   // `second_repl_offset` is the first offset that the server lacks under the inherited id.
   offsetsByReplicationId.set(fields.get('master_replid2') ?? '', numberField('second_repl_offset') - 1);
   const offset = numberField('master_repl_offset');
-  offsetsByReplicationId.set(fields.get('master_replid') ?? '', offset);
+  const replicationId = fields.get('master_replid') ?? '';
+  offsetsByReplicationId.set(replicationId, offset);
+  const isReplica = fields.has('master_link_status');
   const databases = [...info.matchAll(/^db(\d+):keys=(\d+)/gm)];
   return {
     runId: fields.get('run_id') ?? '',
+    replicationId,
     offset,
+    isReplica,
+    hasLostMaster: isReplica && fields.get('master_link_status') !== 'up',
     keyCounts: new Map(databases.map(([, database, keys]) => [Number(database), Number(keys)])),
     offsetsByReplicationId,
     hasSnapshotOnly:

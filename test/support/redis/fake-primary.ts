@@ -10,7 +10,7 @@ import { connect, createServer, type AddressInfo, type Server, type Socket } fro
 import type { TestContext } from 'node:test';
 
 import { computeCrc64 } from '../../../src/redis/data-types/dump/crc64.ts';
-import { encodeLength } from '../../../src/redis/data-types/dump/dump-primitives.ts';
+import { encodeLength, encodeText } from '../../../src/redis/data-types/dump/dump-primitives.ts';
 import type { DumpReader } from '../../../src/redis/data-types/dump/compact-encodings.ts';
 import { IncrementalReader } from '../../../src/tools/redis-migration/incremental-reader.ts';
 import { encodeCommand, readCommand, readReply } from '../../../src/tools/redis-migration/resp.ts';
@@ -37,6 +37,10 @@ export class FakePrimary {
   readonly #sockets = new Set<Socket>();
   /** Whether to imitate a future Redis version, whose RDB snapshots begin with a value of an unknown type. */
   isFutureVersion = false;
+  /** Further lines of the reply to `INFO`, for example those of a replica. */
+  infoLines: readonly string[] = [];
+  /** The database that snapshots name in `repl-stream-db`. */
+  streamDatabase: number | undefined;
   /** The number of full resynchronisations. */
   snapshots = 0;
   /** A hook that intercepts client commands. It can return a raw reply to override the server's, or a promise to delay the command. */
@@ -156,6 +160,7 @@ export class FakePrimary {
       `master_replid2:${this.#loaded.id}`,
       `second_repl_offset:${this.#loaded.offset + 1}`,
       `db0:keys=${keys.length},expires=0`,
+      ...this.infoLines,
     ];
     const text = lines.map((line) => `${line}\r\n`).join('');
     return Buffer.from(`$${text.length}\r\n${text}\r\n`);
@@ -182,7 +187,10 @@ export class FakePrimary {
   async #snapshot(): Promise<Buffer> {
     const libraries = (await this.#dump('FUNCTION', 'DUMP')) ?? Buffer.alloc(0);
     const version = this.isFutureVersion ? 'REDIS0099' : 'REDIS0010';
-    const parts: Uint8Array[] = [Buffer.from(version), libraries.subarray(0, -10), Buffer.of(0xfe, 0)];
+    const parts: Uint8Array[] = [Buffer.from(version)];
+    if (this.streamDatabase !== undefined)
+      parts.push(Buffer.of(0xfa), ...['repl-stream-db', String(this.streamDatabase)].flatMap(encodeText));
+    parts.push(libraries.subarray(0, -10), Buffer.of(0xfe, 0));
     if (this.isFutureVersion)
       parts.push(Buffer.of(0x60), encodeLength(5), Buffer.from('later'), Buffer.of(1, 2, 3));
     for (const key of this.#harness.node.records.keys()) {

@@ -5,6 +5,7 @@ import type { TestContext } from 'node:test';
 
 import { LongTask } from '../../../src/tools/long-task.ts';
 import { follow, type FollowResult } from '../../../src/tools/redis-migration/follower.ts';
+import { KeyScope } from '../../../src/tools/redis-migration/key-scope.ts';
 import { startHarness, until, type Harness } from '../frontends/test-harness.ts';
 import { FakePrimary } from './fake-primary.ts';
 import { startRedisHarness } from './test-harness.ts';
@@ -23,6 +24,7 @@ export function startFollower(
   cluster: Harness,
   deleteExtra = true,
   acceptLoss = false,
+  scope = KeyScope.whole,
 ): FollowerHandle {
   const task = new LongTask();
   let shown = '';
@@ -33,7 +35,7 @@ export function startFollower(
     findNode: () => Promise.resolve({ address: { host: '127.0.0.1', port: cluster.port } }),
     task,
     folder: tmpdir(),
-    ...{ deleteExtra, acceptLoss },
+    ...{ deleteExtra, acceptLoss, scope },
   });
   // A test may have failed before it waits for it.
   result.catch(() => undefined);
