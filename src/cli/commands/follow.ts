@@ -33,6 +33,7 @@ import {
   toKeyJson,
   type RedisKey,
 } from '../../tools/redis-migration/store-keys.ts';
+import { requireMatchingPrefixes } from '../../tools/redis-migration/unmatched-prefixes.ts';
 import { clientCommand, chooseTarget, type ClientOptions } from '../options/client-command.ts';
 import { withExamples, withPrivateFiles } from '../options/command-options.ts';
 import { formatMigrationPlan, isPlanClear, toMigrationPlanJson } from '../output/migration-plan-text.ts';
@@ -43,6 +44,7 @@ interface FollowCommandOptions extends ClientOptions, JsonOptions, ScopeOptions 
   readonly delete?: boolean;
   readonly acceptLoss?: boolean;
   readonly skip?: boolean;
+  readonly allowEmpty?: boolean;
   readonly folder: string;
   readonly cacert?: string;
   readonly cert?: string;
@@ -79,6 +81,7 @@ export const followCommand = withExamples(
       '--skip',
       'exit 0 even if some keys differ or could not be written, or the plan has findings; go on after a command that crosses the scope',
     )
+    .option('--allow-empty', 'accept a --prefix that matches no key of the server')
     .option('--folder <folder>', 'temporary folder for the RDB snapshot of the server', tmpdir())
     .option('--cacert <file>', 'the CA certificate to verify the Redis server with')
     .option('--tls-name <name>', 'the name in the certificate of the Redis server, if it is not the host')
@@ -88,7 +91,12 @@ export const followCommand = withExamples(
     .action((server: RedisServer, options: FollowCommandOptions) =>
       runLongTask(async (task) => {
         const source = withCertificates({ ...server, isSource: true }, options);
-        if (options.prefix !== undefined && options.db === undefined) await requireOnlyDatabaseZero(source);
+        const scope = KeyScope.parse(options);
+        if (scope.assumesDatabaseZero) await requireOnlyDatabaseZero(source);
+        if (options.allowEmpty !== true) {
+          using clients = new DatabaseClients(source, scope);
+          await requireMatchingPrefixes(clients, task);
+        }
         await chooseAction(options)(task, source, options);
       }),
     ),
