@@ -12,6 +12,17 @@ export const deferredReason = 'left to make test-system';
 /** The folder with the programs of the Redis version that the store reports, as `install-test-tools.mjs` installs it. */
 export const pinnedRedisFolder = '/opt/mini-dynamo-tests/redis-7.4/bin';
 
+/** The servers that `follow` is tested with, each with its conda-forge package and the folder of its programs. */
+export const pinnedSources = [
+  { name: 'Redis 7.4', condaPackage: 'redis-server=7.4.7', folder: pinnedRedisFolder },
+  { name: 'Redis 8.8', condaPackage: 'redis-server=8.8.0', folder: '/opt/mini-dynamo-tests/redis-8.8/bin' },
+  {
+    name: 'Valkey 9.1',
+    condaPackage: 'valkey-server=9.1.0',
+    folder: '/opt/mini-dynamo-tests/valkey-9.1/bin',
+  },
+];
+
 /** The folder into which `install-test-tools.mjs --applications` unpacks rspamd, and the version, which is that of Debian 12. */
 export const pinnedRspamd = { folder: '/opt/mini-dynamo-tests/rspamd-3.4', version: '3.4' };
 

@@ -21,8 +21,8 @@ import {
   firefoxes,
   pinnedBun,
   pinnedDeno,
-  pinnedRedisFolder,
   pinnedRspamd,
+  pinnedSources,
 } from './environment.mjs';
 
 const isForBench = process.argv.includes('--bench');
@@ -88,7 +88,6 @@ const condaPrograms = {
   }),
   ...(isForApplications && { gitea: 'gitea=1.25', 'oauth2-proxy': 'oauth2-proxy=7.15' }),
 };
-const pinnedRedis = 'redis-server=7.4.7';
 const pinnedKvrocks = { name: 'kvrocks=2.14', folder: '/opt/mini-dynamo-tests/kvrocks-2.14' };
 
 if (process.platform === 'linux') {
@@ -107,10 +106,9 @@ if (process.platform === 'linux') {
     }),
   );
   // Redis needs the libraries of its environment, so the environment stays.
-  if (!isForBench && !existsSync(path.join(pinnedRedisFolder, 'redis-server'))) {
-    install('micromamba', [pinnedRedis], () =>
-      createEnvironment(path.dirname(pinnedRedisFolder), [pinnedRedis]),
-    );
+  for (const { condaPackage, folder } of isForBench ? [] : pinnedSources) {
+    if (!existsSync(path.join(folder, 'redis-server')))
+      install('micromamba', [condaPackage], () => createEnvironment(path.dirname(folder), [condaPackage]));
   }
   if (!isForBench && !existsSync(pinnedDeno.program)) {
     const name = `deno=${pinnedDeno.version}`;

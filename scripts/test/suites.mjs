@@ -25,7 +25,7 @@ const suites = {
   ],
   e2e: [
     'benchmark/e2e/*.test.ts',
-    'test/e2e/{applications,client-failover,high-availability,lifecycle,members,old-disk,real-faults,redis-paths,runbooks,upgrade}.test.ts',
+    'test/e2e/{applications,client-failover,follow-differential,high-availability,lifecycle,members,old-disk,real-faults,redis-paths,runbooks,upgrade}.test.ts',
     'test/package/!(scripts).test.ts',
     'test/docker/*.test.ts',
     'test/e2e/**/*.test.ts',
