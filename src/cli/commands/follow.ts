@@ -18,6 +18,7 @@ import { judgeFollow } from '../../tools/redis-migration/follow-verdict.ts';
 import { KeyScope, type ScopeOptions } from '../../tools/redis-migration/key-scope.ts';
 import { KeySource } from '../../tools/redis-migration/key-source.ts';
 import type { MigrationPlan } from '../../tools/redis-migration/plan/migration-plan.ts';
+import { readSharedState, type SharedState } from '../../tools/redis-migration/plan/shared-state.ts';
 import { withScopeOptions } from '../options/scope-options.ts';
 import { describeShard, toShardJson } from '../../tools/redis-migration/cluster-shard.ts';
 import { compareStores, findComparedShard } from '../../tools/redis-migration/compare-stores.ts';
@@ -126,7 +127,7 @@ function chooseAction(options: FollowCommandOptions): typeof followServer {
 async function reportPlan(task: LongTask, server: RedisServer, options: FollowCommandOptions): Promise<void> {
   // The plan needs the table of all Redis commands, which loads slowly.
   const { planMigration } = await import('../../tools/redis-migration/plan/migration-plan.ts');
-  const plan = await addCollisions(
+  const plan = await compareWithCluster(
     await planMigration(server, { task, sleep }, KeyScope.parse(options)),
     server,
     options,
@@ -138,27 +139,30 @@ async function reportPlan(task: LongTask, server: RedisServer, options: FollowCo
 }
 
 /** Compares the server with the cluster, if there is one yet. */
-async function addCollisions(
+async function compareWithCluster(
   plan: MigrationPlan,
   source: RedisServer,
   options: FollowCommandOptions,
 ): Promise<MigrationPlan> {
   if (options.addr === undefined && !existsSync(options.config)) return plan;
   using server = new DatabaseClients(source, KeyScope.parse(options));
+  const unchecked = new Map(plan.unchecked);
+  let cluster: SharedState = {};
   try {
     using node = await NodeClients.open(nodeOptions(options));
+    cluster = await readSharedState({ server, node }, unchecked);
     const checkpointStore = new CheckpointStore(node, source.address, server.scope);
     await checkpointStore.read(server);
-    return { ...plan, collisions: await listCollisions({ server, node, checkpointStore }) };
-  } catch (error) {
-    if (!(error instanceof CommandFailure || error instanceof UsageFailure)) throw error;
     return {
       ...plan,
-      unchecked: new Map([
-        ...plan.unchecked,
-        ['collisions with keys of the cluster', error.message.split('\n')[0] ?? ''],
-      ]),
+      cluster,
+      unchecked,
+      collisions: await listCollisions({ server, node, checkpointStore }),
     };
+  } catch (error) {
+    if (!(error instanceof CommandFailure || error instanceof UsageFailure)) throw error;
+    unchecked.set("collisions with the cluster's keys and channels", error.message.split('\n')[0] ?? '');
+    return { ...plan, cluster, unchecked };
   }
 }
 

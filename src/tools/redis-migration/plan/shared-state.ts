@@ -61,14 +61,12 @@ async function compareChannels(
   const onServer = await listChannels(source, "the server's channels", unchecked);
   const inCluster = await listChannels(cluster, "the cluster's channels", unchecked);
   if (onServer === undefined) return {};
-  const patternCounts = [await source.call('PUBSUB', 'NUMPAT'), await cluster.call('PUBSUB', 'NUMPAT')].map(
-    Number,
-  );
-  const [serverPatterns = 0, clusterPatterns = 0] = patternCounts;
-  if (serverPatterns > 0 || (clusterPatterns > 0 && onServer.size > 0))
+  const mayHavePatterns = async (client: RedisClient): Promise<boolean> =>
+    (await client.call('PUBSUB', 'NUMPAT')) !== 0;
+  if ((await mayHavePatterns(source)) || (onServer.size > 0 && (await mayHavePatterns(cluster))))
     unchecked.set(
       'pattern subscriptions',
-      `the server has ${serverPatterns} and the cluster ${clusterPatterns}, but PUBSUB does not list them`,
+      'they may match the channels of another application, but PUBSUB does not list them',
     );
   const names = [...onServer].toSorted().flatMap((name) => {
     const number = eventChannelPattern.exec(name)?.[0];
