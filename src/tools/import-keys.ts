@@ -10,6 +10,7 @@ import { BoundedNumberSet } from './bounded-number-set.ts';
 import { isEqualInCluster } from './denied-admin-key.ts';
 import type { LongTask } from './long-task.ts';
 import { PartSpool } from './part-spool.ts';
+import type { KeyScope } from './redis-migration/key-scope.ts';
 import { forEachConcurrently, KeyRefusedError, type RetryingClient } from './retrying-client.ts';
 import {
   AdminKeyDeniedError,
@@ -146,6 +147,26 @@ export async function* toImportEntries(lines: AsyncIterable<InputLine>): AsyncGe
   }
 }
 
+/** Yields the entries of JSON lines that are in the scope, with the cluster's database numbers. An invalid line stays, to be reported. */
+export async function* restrictEntries(
+  entries: AsyncIterable<ImportEntry>,
+  scope: KeyScope,
+): AsyncGenerator<ImportEntry> {
+  for await (const entry of entries) {
+    const write = tryParse(() => {
+      const parsed = entry.parse();
+      const key = parsed.key && scope.toClusterStoredKey(parsed.key);
+      return key && { ...parsed, key };
+    });
+    if (write === undefined) continue;
+    const parse = (): KeyVersion | ExecutableEntry => {
+      if (write instanceof StoreError) throw write;
+      return write;
+    };
+    yield { ...entry, parse };
+  }
+}
+
 function toLineEntry(number: number, line: Uint8Array): ImportEntry {
   return { number, bytes: line.length, name: () => `Line ${number}`, parse: () => parseLine(line) };
 }
@@ -192,7 +213,7 @@ class ImportRun {
 
   async add(entry: ImportEntry): Promise<void> {
     const { number, bytes, name, check } = entry;
-    const write = this.#tryParse(entry);
+    const write = tryParse(() => this.#parse(entry));
     // Entries for the same key must be written in order, so they go into separate batches.
     const keyHashes = write instanceof StoreError ? [] : listKeys(write).map(hashKey);
     const isBarrier = !(write instanceof StoreError) && keyHashes.length === 0;
@@ -313,14 +334,18 @@ class ImportRun {
     }
   }
 
-  #tryParse({ parse }: ImportEntry): ParsedEntry['write'] {
-    try {
-      const write = parse();
-      return this.#options.overwrite && !('run' in write) ? { ...write, version: undefined } : write;
-    } catch (error) {
-      if (error instanceof StoreError) return error;
-      throw error;
-    }
+  #parse({ parse }: ImportEntry): KeyVersion | ExecutableEntry {
+    const write = parse();
+    return this.#options.overwrite && !('run' in write) ? { ...write, version: undefined } : write;
+  }
+}
+
+function tryParse<Parsed>(parse: () => Parsed): Parsed | StoreError {
+  try {
+    return parse();
+  } catch (error) {
+    if (error instanceof StoreError) return error;
+    throw error;
   }
 }
 

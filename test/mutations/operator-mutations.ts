@@ -7,8 +7,8 @@ export const operatorMutations: readonly Mutation[] = [
     name: 'import-refuses-existing-keys',
     guarantee: 'an append-only file is not replayed on keys that the cluster already has',
     file: 'src/tools/redis-migration/replay-plan.ts',
-    find: 'if (existingIds.size > 0)',
-    replace: 'if (false)',
+    find: 'if (existing.size === 0) return;',
+    replace: 'return;',
     tests: ['src/tools/redis-migration/replay-plan.test.ts'],
   },
   {

@@ -78,7 +78,7 @@ async function runExport(task: LongTask, file: string | undefined, options: Expo
   const { from } = options;
   await using output =
     file === undefined ? undefined : await ExportFile.open(file, { isResumed: from !== undefined });
-  const respWriter = new CommandWriter();
+  const respWriter = new CommandWriter({ isResumed: from !== undefined });
   const writeText = async (
     text: string | Uint8Array,
     { isWhole }: { readonly isWhole: boolean },

@@ -13,7 +13,7 @@ import { computeCrc64 } from '../../redis/data-types/dump/crc64.ts';
 interface ImportFixture {
   readonly redis: RedisHarness;
   readonly folder: string;
-  readonly run: (argument: string, input?: Buffer) => Promise<CommandResult>;
+  readonly run: (words: string | readonly string[], input?: Buffer) => Promise<CommandResult>;
 }
 
 /** Stops the command's monotonic clock, because an import that takes two seconds prints its progress. */
@@ -23,8 +23,9 @@ async function setUpImport(t: TestContext): Promise<ImportFixture> {
   const redis = await startRedisHarness(t);
   const http = await startHarness(t, { node: redis.node });
   http.acceptRedis = (socket) => redis.frontend.accept(socket);
-  const run = (argument: string, input: Buffer = Buffer.alloc(0)): Promise<CommandResult> =>
-    startCommand(['import', argument, '--addr', `127.0.0.1:${http.port}`], { input, nodeOptions }).result;
+  const run: ImportFixture['run'] = (words, input = Buffer.alloc(0)) =>
+    startCommand(['import', ...[words].flat(), '--addr', `127.0.0.1:${http.port}`], { input, nodeOptions })
+      .result;
   return { redis, folder: await temporaryFolder(t), run };
 }
 
@@ -58,6 +59,69 @@ test('a folder of append-only files is read as one file, whose commands may exte
   assert.equal(await redis.call('EXISTS', 'b'), ':0\r\n');
   await rm(join(folder, 'a.aof.9.incr.aof'));
   assert.match((await run(folder)).stderr, /does not contain a\.aof\.9\.incr\.aof, which is listed/);
+});
+
+test('a snapshot replaces no other value, unless the import overwrites or resumes [slow]', async (t) => {
+  const { redis, run } = await setUpImport(t);
+  const input = snapshot(['a', 'b', 'c'], Date.UTC(2200));
+  await redis.call('MSET', 'b', 'x', 'c', 'live');
+  const { code, stderr } = await run('-', input);
+  assert.match(stderr, /replace 1 key .*:\n {2}"c"\n.*--db 0:3.*\nNothing was written.*--overwrite/);
+  assert.deepEqual([code, await redis.call('EXISTS', 'a')], [1, ':0\r\n']);
+  assert.equal((await run('-', snapshot(['c'], 1))).code, 0);
+  assert.equal((await run('--db=0:3', input)).code, 0);
+  assert.equal(await redis.call('GET', 'c'), '$4\r\nlive\r\n');
+  for (const option of ['--overwrite', '--from=2']) {
+    await redis.call('SET', 'c', 'live');
+    assert.equal((await run(option, input)).code, 0);
+    assert.equal(await redis.call('GET', 'c'), '$1\r\nx\r\n');
+  }
+});
+
+test("an append-only file replaces no key or library either, but an export's commands do [slow]", async (t) => {
+  const { redis, run } = await setUpImport(t);
+  const formatLibrary = (result: number): string =>
+    `#!lua name=shop\nredis.register_function('f', function() return ${result} end)`;
+  await redis.call('SET', 'a', 'live');
+  await redis.call('FUNCTION', 'LOAD', formatLibrary(1));
+  const asAof = (commands: Buffer): Buffer => Buffer.concat([snapshot([], 1), commands]);
+  const load = (result: number): Buffer =>
+    asAof(multibulk('FUNCTION', 'LOAD', 'REPLACE', formatLibrary(result)));
+  assert.match((await run('-', load(2))).stderr, /library shop too, with other code/);
+  assert.equal((await run('-', load(1))).code, 0);
+  const commands = Buffer.concat([multibulk('SELECT', '0'), multibulk('SET', 'a', 'x')]);
+  assert.match((await run('-', asAof(commands))).stderr, /replace 1 key/);
+  assert.equal((await run('-', commands)).code, 0);
+  assert.equal(await redis.call('GET', 'a'), '$1\r\nx\r\n');
+});
+
+test('an import keeps to its scope, and refuses what it cannot keep to it [slow]', async (t) => {
+  const { redis, run } = await setUpImport(t);
+  const aof = (commands: string): Buffer =>
+    Buffer.concat([
+      snapshot(['a', 'b'], Date.UTC(2200)),
+      ...commands.split('; ').map((line) => multibulk(...line.split(' '))),
+    ]);
+  const lines = Buffer.from(['a', 'b', '@db1/a'].map((key) => `{"key":"${key}","value":"x"}\n`).join(''));
+  for (const [scope, input, keys, message] of [
+    ['--db 0:3', lines, '@db3/a @db3/b', /^$/],
+    ['--prefix b --prefix @db1/', lines, '@db1/a b', /^$/],
+    ['--db 2', lines, '', /no key in the scope/],
+    ['--db 0:3 --prefix a', aof('SET a2 1; SET b2 1; SELECT 1; SET a3 1; FLUSHDB'), '@db3/a @db3/a2', /^$/],
+    ['--db 0:3 --db 1:4', aof('COPY a c DB 1; SWAPDB 2 3'), '@db3/a @db3/b @db4/c', /^$/],
+    ['--db 0:3', aof('FLUSHALL; SET c 1'), '@db3/c', /flushes in the file were not sent/],
+    ['--db 0', aof('MOVE a 1'), '', /MOVE "a" may use keys both inside and outside/],
+    ['--db 0', aof('SWAPDB 1 0'), '', /both inside and outside/],
+    ['--prefix a', aof('RENAME b a2'), '', /both inside and outside/],
+    ['--prefix a', aof('SELECT 1; SET a 1'), '', /has "a" in database 1. Add --db/],
+    ['--db 0', Buffer.from('SET a 1\n'), '', /plain file of commands/],
+    ['--db 0', multibulk('SET', 'a', '1'), '', /plain file of commands/],
+  ] as const) {
+    redis.node.records.clear();
+    const { code, stderr } = await run(scope.split(' '), input);
+    assert.match(stderr, message);
+    assert.deepEqual([code === 0, [...redis.node.records.keys()].toSorted().join(' ')], [keys !== '', keys]);
+  }
 });
 
 test('an empty export is imported with a notice, and a truncated compressed input fails [slow]', async (t) => {

@@ -14,7 +14,13 @@ import { getCredentials } from '../../program/api-client/credentials.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import { programLimits } from '../../program/program-limits.ts';
 import { printDiagnostic, printLine } from '../../program/terminal.ts';
-import { toImportEntries, importKeys, type ImportEntry, type ImportResult } from '../../tools/import-keys.ts';
+import {
+  toImportEntries,
+  importKeys,
+  restrictEntries,
+  type ImportEntry,
+  type ImportResult,
+} from '../../tools/import-keys.ts';
 import { splitJsonEntries } from '../../tools/json-entries.ts';
 import { throwIfUnfinished, runLongTask, type LongTask } from '../../tools/long-task.ts';
 import { packedHeadBytes, refusePackedInput } from '../../tools/packed-formats.ts';
@@ -22,7 +28,9 @@ import { RetryingClient } from '../../tools/retrying-client.ts';
 import { listAofFiles } from '../../tools/redis-migration/append-only-folder.ts';
 import { detectCommandText, parseCommandText } from '../../tools/redis-migration/command-text.ts';
 import { DeferredExpiries } from '../../tools/redis-migration/deferred-expiries.ts';
+import { requireNoCollisions } from '../../tools/redis-migration/import-collisions.ts';
 import { IncrementalReader } from '../../tools/redis-migration/incremental-reader.ts';
+import { KeyScope, type ScopeOptions } from '../../tools/redis-migration/key-scope.ts';
 import { readPlainCommands } from '../../tools/redis-migration/plain-commands.ts';
 import { readRedisFile, isRedisFile } from '../../tools/redis-migration/redis-file.ts';
 import { ReplayPlan, replayHeadBytes } from '../../tools/redis-migration/replay-plan.ts';
@@ -36,27 +44,28 @@ import { formatCounts, totalCount } from '../../tools/version-writer.ts';
 import { peek, gunzipIfNeeded, readLines, type Chunks } from '../../tools/line-reader.ts';
 import { clientCommand, chooseTarget, type ClientOptions } from '../options/client-command.ts';
 import { parseInteger, withExamples } from '../options/command-options.ts';
+import { withScopeOptions } from '../options/scope-options.ts';
 
 /** Maximum number of failed entries to print. */
 const printedErrorsMax = 1_000;
 
-interface ImportOptions extends ClientOptions {
+interface ImportOptions extends ClientOptions, ScopeOptions {
   readonly overwrite?: boolean;
   readonly skip?: boolean;
   readonly plain?: boolean;
   readonly json?: boolean;
-  readonly from: number;
+  readonly from?: number;
 }
 
 export const importCommand = withExamples(
-  clientCommand('import')
+  withScopeOptions(clientCommand('import'))
     .description(
       'import keys from JSON Lines (such as an export), Redis commands, or an RDB or AOF file; gzip is accepted',
     )
     .argument('[file]', 'the file to import; - or no file for the standard input')
     .option(
       '--overwrite',
-      'also overwrite newer values in the cluster, and restore keys that were deleted after the export',
+      'also overwrite newer values in the cluster, and restore keys that were deleted after the export; let an RDB or AOF file replace existing keys',
     )
     .option(
       '--plain',
@@ -67,7 +76,6 @@ export const importCommand = withExamples(
       '--from <number>',
       'resume an interrupted import at this entry',
       parseInteger(1, Number.MAX_SAFE_INTEGER),
-      1,
     )
     .option('--json', 'print the counts as one JSON object, for scripts')
     .action((file: string | undefined, options: ImportOptions) =>
@@ -77,11 +85,14 @@ export const importCommand = withExamples(
     ['import keys.jsonl', ''],
     ['import carts.jsonl.gz --addr 10.0.0.7:9001', ''],
     ['import /var/lib/redis/dump.rdb', 'all keys of a Redis server'],
+    ['import dump.rdb --db 0:3', 'database 0 of a second server, into database 3'],
     ['import /var/lib/redis/appendonlydir', 'all keys of a Redis server, from its append-only files'],
   ],
 );
 
 async function importFile(task: LongTask, file: string | undefined, options: ImportOptions): Promise<void> {
+  const { from = 1 } = options;
+  const scope = KeyScope.parse(options);
   const { sizeBytes, isFolder, isPipe, readChunks } = await openInput(file);
   const address = await chooseTarget(options);
   using client = new RetryingClient(address);
@@ -115,7 +126,7 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   if (plan !== undefined) {
     const expiries = new DeferredExpiries();
     const readForCheck = async function* (chunks?: Chunks): AsyncGenerator<RedisEntry> {
-      for await (const entry of readRedisFile(chunks ?? (await readAgain()), { sender, expiries })) {
+      for await (const entry of readRedisFile(chunks ?? (await readAgain()), { sender, expiries, scope })) {
         task.progress(progress(), () => `${entry.number} keys checked`);
         throwIfInterrupted(task);
         yield entry;
@@ -125,23 +136,26 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
     if (!isStreamed) {
       await plan.scan(readForCheck(spool?.chunks() ?? firstPass.all));
       // A resumed import would find its own keys in the cluster.
-      if (options.from === 1) await plan.verify(readForCheck, sender);
+      if (from === 1) await plan.verify(readForCheck, sender);
+      if (plan.isFromRedis && options.from === undefined && options.overwrite !== true)
+        await requireNoCollisions(() => plan.select(readForCheck()), sender);
       if (plan.hasFlushes)
         warnings.add('The flushes in the file were not sent. The entries that they delete were skipped.');
     }
+    if (plan.isPlain) requireWholeScope(scope);
     const allChunks = isStreamed ? firstPass.all : await readAgain();
     const onWarning = (message: string): void => void warnings.add(message);
     entries = plan.isPlain
       ? readPlainCommands(readRespCommands(new IncrementalReader(allChunks)), sender)
-      : plan.select(readRedisFile(allChunks, { sender, expiries, onWarning }));
+      : plan.select(readRedisFile(allChunks, { sender, expiries, scope, onWarning }));
   } else {
-    entries = readTextEntries(firstPass.all, sender, { ...description, file });
+    entries = readTextEntries(firstPass.all, sender, { ...description, file, scope });
   }
   const errors: string[] = [];
   const result = await importKeys({
     client,
     task,
-    from: options.from,
+    from,
     overwrite: options.overwrite === true,
     skipErrors: options.skip === true,
     isRedisFormat,
@@ -154,8 +168,10 @@ async function importFile(task: LongTask, file: string | undefined, options: Imp
   for (const message of [...warnings, ...errors]) printDiagnostic(escapeControls(message));
   if (counts.refused > errors.length) printDiagnostic(`… and ${counts.refused - errors.length} others`);
   throwIfUnfinished(result);
+  if (!scope.isWhole && from === 1 && totalCount(counts) === 0)
+    throw new CommandFailure('The input has no key in the scope. Check --db and --prefix.');
   // An incremental AOF is empty if the server has had no writes since its last AOF rewrite.
-  const mayBeEmpty = isRedisFormat || options.from > 1 || file?.endsWith('.incr.aof') === true;
+  const mayBeEmpty = isRedisFormat || from > 1 || file?.endsWith('.incr.aof') === true;
   // Empty input causes a warning, not an error, since exporting an empty cluster produces an empty file.
   if (!mayBeEmpty && totalCount(counts) === 0) printDiagnostic('The input is empty.');
   if (counts.refused === 0) return;
@@ -173,16 +189,24 @@ function formatJson({ counts, next }: ImportResult): string {
 async function* readTextEntries(
   input: Chunks,
   sender: CommandSender,
-  options: { readonly isPlain: boolean; readonly file: string | undefined },
+  options: { readonly isPlain: boolean; readonly file: string | undefined; readonly scope: KeyScope },
 ): AsyncGenerator<ImportEntry> {
   const bytesMax = programLimits.importLineBytesMax;
   const { isCommandText, lines } = await detectCommandText(
     readLines(input, bytesMax, options.file === '-' ? undefined : options.file),
     options,
   );
+  if (isCommandText) requireWholeScope(options.scope);
   yield* isCommandText
     ? readPlainCommands(parseCommandText(lines), sender)
-    : toImportEntries(splitJsonEntries(lines, bytesMax));
+    : restrictEntries(toImportEntries(splitJsonEntries(lines, bytesMax)), options.scope);
+}
+
+function requireWholeScope({ isWhole }: KeyScope): void {
+  if (!isWhole)
+    throw new UsageFailure(
+      'A plain file of commands is sent as it is. --db and --prefix need JSON Lines, an RDB snapshot or an AOF.',
+    );
 }
 
 /** Copies piped input to a temporary file, so that it can be read several times. */

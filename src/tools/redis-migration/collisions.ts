@@ -10,7 +10,6 @@ import { findConflict, type Conflict } from './compare-stores.ts';
 import type { DatabaseClients } from './database-clients.ts';
 import { KeySource } from './key-source.ts';
 import type { NodeClients } from './node-clients.ts';
-import { toList } from './plan/paced-reader.ts';
 import { scanClusterKeys } from './scan-keys.ts';
 import { formatKey, type RedisKey } from './store-keys.ts';
 
@@ -53,19 +52,6 @@ export async function selectConflicts(
   });
   const select = (kind: Conflict): RedisKey[] => foreignKeys.filter((key) => conflicts.get(key) === kind);
   return { extraKeys: select('extra'), collisions: select('collision'), equalKeys: select('equal') };
-}
-
-/** The code of each function library, by name. Empty if the server has no functions, or does not show them to this user. */
-export async function fetchLibraries(clients: DatabaseClients): Promise<ReadonlyMap<string, string>> {
-  const reply = await (await clients.get(0)).call('FUNCTION', 'LIST', 'WITHCODE');
-  return new Map(
-    toList(reply).map((library) => {
-      const fields = toList(library).map(String);
-      const readField = (name: string): string =>
-        fields[fields.findIndex((field, index) => index % 2 === 0 && field === name) + 1] ?? '';
-      return [readField('library_name'), readField('library_code')];
-    }),
-  );
 }
 
 const namedKeysMax = 20;

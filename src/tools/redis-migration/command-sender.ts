@@ -15,8 +15,10 @@ import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
 import type { ExecutableEntry, ImportEntry } from '../import-keys.ts';
 import { KeyRefusedError } from '../retrying-client.ts';
 import { DatabaseClients } from './database-clients.ts';
-import type { DeferredExpiries } from './deferred-expiries.ts';
+import { findDestination, type DeferredExpiries } from './deferred-expiries.ts';
+import { removeGuard } from './guarded-write.ts';
 import { TruncatedInputError, type IncrementalReader } from './incremental-reader.ts';
+import type { SnapshotEntry } from './rdb-reader.ts';
 import { rewriteForReplay } from './rewrite-for-replay.ts';
 import { ConnectionLostError, type RedisClient, type RedisServer } from './redis-client.ts';
 import { readCommand, RedisError, type RedisReply, type Arg } from './resp.ts';
@@ -57,9 +59,11 @@ export interface SourceCommand {
 }
 
 export interface RedisEntry extends ImportEntry {
-  /** The entry's command. An entry of a snapshot has a command that replaces the same key or library, without the value. */
+  /** The entry's command. An entry of a snapshot has a command that replaces the same library, or the same key without its value. */
   readonly command?: FileCommand;
   readonly isFromSnapshot?: boolean;
+  /** The key and value, if the entry is a key of a snapshot. */
+  readonly snapshotEntry?: SnapshotEntry;
 }
 
 /** The keys of a command; none if mini-dynamo does not know the command. */
@@ -70,6 +74,23 @@ export function findKeys(args: readonly Buffer[]): readonly Buffer[] {
     if (error instanceof CommandError) return [];
     throw error;
   }
+}
+
+/** The keys of a command with their databases. The destination of `RENAME`, `MOVE` or `COPY` comes last. */
+export function listCommandKeys({ database, args }: FileCommand): readonly RedisKey[] {
+  const source = { database, key: args[1] ?? Buffer.alloc(0) };
+  const destination = findDestination(args, source);
+  return destination === undefined ? findKeys(args).map((key) => ({ database, key })) : [source, destination];
+}
+
+/** The library of a `FUNCTION LOAD`. */
+export function findLoadedLibrary(
+  args: readonly Buffer[],
+): { readonly name: string; readonly code: string } | undefined {
+  if (toKeyword(args[0]) !== 'function' || toKeyword(args[1]) !== 'load') return undefined;
+  const code = String(args.at(-1));
+  const name = /^#!.*\bname=(\w+)/.exec(code)?.[1];
+  return name === undefined ? undefined : { name, code };
 }
 
 /** The stored keys by which a command is ordered among other entries. Empty if it may access other keys too, and so must run alone. */
@@ -94,7 +115,7 @@ export async function* readRespCommands(input: IncrementalReader): AsyncGenerato
 /** Reads the next command; undefined if it is truncated. */
 async function nextCommand(input: IncrementalReader): Promise<readonly Buffer[] | undefined> {
   try {
-    return await input.read(readCommand);
+    return removeGuard(await input.read(readCommand));
   } catch (error) {
     if (error instanceof TruncatedInputError) return undefined;
     if (!(error instanceof RangeError)) throw error;
@@ -176,12 +197,19 @@ export class CommandSender implements Disposable {
 
   /**
    * Yields the commands of an AOF as import entries, numbered starting at `from`. As in Redis, a truncated final command or a transaction without
-   * `EXEC` is dropped. A final entry then reports the truncation.
+   * `EXEC` is dropped. A final entry then reports the truncation. `restrict` may skip a command, or change its database.
    */
   async *readEntries(
     commands: AsyncIterable<SourceCommand>,
-    from: number,
-    expiries: DeferredExpiries,
+    {
+      from,
+      expiries,
+      restrict,
+    }: {
+      readonly from: number;
+      readonly expiries: DeferredExpiries;
+      readonly restrict: (command: FileCommand) => FileCommand | undefined;
+    },
   ): AsyncGenerator<RedisEntry> {
     let [database, number, precedesSelect] = [0, from, true];
     /** The entries of the current transaction, buffered until its `EXEC`. */
@@ -205,8 +233,12 @@ export class CommandSender implements Disposable {
       }
       if (name === '' || name === 'select' || skippedCommands.has(name)) continue;
       for (const rewritten of rewriteForReplay(args)) {
-        const command = { database, args: expiries.rewriteCommand(rewritten, database), precedesSelect };
-        const entry = this.#toEntry(command, number++);
+        const command = restrict({ database, args: rewritten, precedesSelect });
+        if (command === undefined) continue;
+        const entry = this.#toEntry(
+          { ...command, args: expiries.rewriteCommand(command.args, command.database) },
+          number++,
+        );
         if (transactionEntries === undefined) yield entry;
         else transactionEntries.push(entry);
       }

@@ -141,6 +141,17 @@ test('a collection of several commands is one transaction, which ends after its 
     assert.match(encode(collection), /^SELECT MULTI DEL (?:(?:RPUSH|X\w+) )+PEXPIREAT EXEC$/);
 });
 
+test('once a file may have left database 0, each write is a script that selects its database', () => {
+  const listCommands = (writer: CommandWriter, keys: readonly string[]): string => {
+    const file = keys
+      .map((key) => writer.encode({ key: Buffer.from(key), value: Buffer.from('x'), isLast: true }))
+      .join('');
+    return Array.from(file.matchAll(/^\*\d+\r\n\$\d+\r\n(\w+)/gm), ([, name]) => name).join(' ');
+  };
+  assert.equal(listCommands(new CommandWriter(), ['a', '@db3/a', 'b']), 'SELECT SET SELECT EVAL SELECT EVAL');
+  assert.equal(listCommands(new CommandWriter({ isResumed: true }), ['a']), 'SELECT EVAL');
+});
+
 test('function libraries become the commands that load them', async (t) => {
   const harness = await startRedisHarness(t);
   const code = "#!lua name=limits\nredis.register_function('one', function() return 1 end)";

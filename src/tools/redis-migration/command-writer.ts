@@ -2,7 +2,8 @@
  * Converts keys to the Redis commands that create them, for `redis-cli --pipe`. Each data type is written with the same commands as in
  * Redis' own append-only file. Streams need Redis 7, and expiring hash fields need Redis 7.4 or Valkey 9.
  *
- * A collection that needs several commands is one transaction, so that a file which ends early creates no part of it.
+ * A collection that needs several commands is one transaction, so that a file which ends early creates no part of it. Once a file has
+ * left database 0, each write checks its database (guarded-write.ts).
  */
 
 import { equalBytes } from '../../core/bytes/bytes.ts';
@@ -20,6 +21,7 @@ import { minStreamId, formatStreamId, type StreamId } from '../../values/streams
 import type { BinaryText } from '../../values/text-codec.ts';
 import type { ExportedPart } from '../expired-field-filter.ts';
 import { fieldArgs, groupByExpiry } from './field-args.ts';
+import { guardWrite } from './guarded-write.ts';
 import { encodeCommand, type Arg } from './resp.ts';
 
 /** Maximum collection elements per command. */
@@ -36,11 +38,18 @@ interface OpenStream extends Omit<StreamContent, 'entries'> {
 export class CommandWriter {
   /** The database of the last key that was written. */
   #database: number | undefined;
+  /** Whether a refused `SELECT` could leave the connection in the wrong database. */
+  #needsGuards: boolean;
   /**
    * The consumer groups and counters of each large stream that is being exported in parts. This metadata is kept until the stream's last
    * part arrives.
    */
   readonly #openStreams = new Map<string, OpenStream>();
+
+  /** A resumed export appends to a file that may have selected any database. */
+  constructor({ isResumed = false } = {}) {
+    this.#needsGuards = isResumed;
+  }
 
   /**
    * Returns the commands that create a key, or a part of it. Keys that belong to no Redis database produce no commands, except for the key
@@ -60,7 +69,6 @@ export class CommandWriter {
     }
     const collection = decodeCollection({ value, contentType });
     const commands: (readonly Arg[])[] = [];
-    if (database.index !== this.#database) commands.push(['SELECT', String(database.index)]);
     let isTransaction = false;
     if (collection === undefined) commands.push(['SET', key, value]);
     else {
@@ -69,14 +77,23 @@ export class CommandWriter {
           ? [...this.#streamCommands(key, toStreamContent(collection), part)]
           : elementCommands(key, collection);
       isTransaction = firstIndex > 0 || !isLast || valueCommands.length > 1;
-      if (firstIndex === 0) commands.push(...(isTransaction ? [['MULTI']] : []), ['DEL', key]);
+      if (firstIndex === 0) commands.push(['DEL', key]);
       for (const command of valueCommands) commands.push(command);
     }
     const keyExpiryMs = collection?.kind === 'hash' ? collection.keyExpiryMs(expiresAtMs) : expiresAtMs;
     if (keyExpiryMs !== 0 && isLast) commands.push(['PEXPIREAT', key, String(keyExpiryMs)]);
-    if (isTransaction && isLast) commands.push(['EXEC']);
+    const select = database.index === this.#database ? [] : [['SELECT', String(database.index)]];
     this.#database = database.index;
-    return Buffer.concat(commands.map(encodeCommand));
+    this.#needsGuards ||= database.index !== 0;
+    const target = { database: database.index, key };
+    return Buffer.concat(
+      [
+        ...select,
+        ...(isTransaction && firstIndex === 0 ? [['MULTI']] : []),
+        ...(this.#needsGuards ? commands.map((command) => guardWrite(command, target)) : commands),
+        ...(isTransaction && isLast ? [['EXEC']] : []),
+      ].map(encodeCommand),
+    );
   }
 
   /** `XCLAIM` ignores deleted entries. So a pending id whose entry was deleted gets a placeholder entry, which is removed at the end. */
@@ -138,13 +155,12 @@ function elementCommands(
   const commands: Arg[][] = [];
   for (let start = 0; start < entries.length; start += entriesPerCommand)
     commands.push([command, key, ...entries.slice(start, start + entriesPerCommand).flat()]);
-  for (const [atMs, names] of groupByExpiry(collection.kind === 'hash' ? collection.fieldExpiries : []))
-    commands.push([
-      'HPEXPIREAT',
-      key,
-      String(Math.min(atMs, fieldExpiryMsMax)),
-      ...fieldArgs(names.map(toArg)),
-    ]);
+  for (const [atMs, names] of groupByExpiry(collection.kind === 'hash' ? collection.fieldExpiries : [])) {
+    for (let start = 0; start < names.length; start += entriesPerCommand) {
+      const fields = fieldArgs(names.slice(start, start + entriesPerCommand).map(toArg));
+      commands.push(['HPEXPIREAT', key, String(Math.min(atMs, fieldExpiryMsMax)), ...fields]);
+    }
+  }
   return commands;
 }
 

@@ -207,7 +207,7 @@ function describeDifference(expected: KeyState, actual: KeyState): string | unde
  * Returns a canonical form of a value for comparison. Hashes and sets are sorted. The last-seen times of stream consumers are omitted,
  * because they can change without a write.
  */
-function canonicalize({ value = new Uint8Array(0), contentType = '' }: KeyVersion): string {
+export function canonicalize({ value = new Uint8Array(0), contentType = '' }: KeyVersion): string {
   const collection = decodeCollection({ value, contentType }, Infinity);
   if (collection === undefined) return Buffer.from(value).toString('latin1');
   switch (collection.kind) {

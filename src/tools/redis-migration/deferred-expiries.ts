@@ -176,22 +176,20 @@ function findFieldExpiryArg(args: readonly Buffer[], step: number): ReturnType<t
 
 /** The destination of `RENAME`, `MOVE` or `COPY`, which inherits the expiry of the source key. */
 export function findDestination(args: readonly Buffer[], source: RedisKey): RedisKey | undefined {
-  const [name, , destination] = args;
-  if (destination === undefined) return undefined;
-  switch (toKeyword(name)) {
-    case 'rename':
-    case 'renamenx':
-      return { ...source, key: destination };
-    case 'move':
-      return { ...source, database: Number(destination) };
-    case 'copy': {
-      const optionIndex = args.findIndex((arg, index) => index > 2 && toKeyword(arg) === 'db');
-      return {
-        database: optionIndex < 0 ? source.database : Number(args[optionIndex + 1]),
-        key: destination,
-      };
-    }
-    default:
-      return undefined;
-  }
+  const [name, destination] = [toKeyword(args[0]), args[2]];
+  if (destination === undefined || !/^(?:rename|renamenx|move|copy)$/.test(name)) return undefined;
+  const index = findDestinationDatabaseIndex(args);
+  return {
+    database: index === undefined ? source.database : Number(args[index]),
+    key: name === 'move' ? source.key : destination,
+  };
+}
+
+/** The index of the argument by which `MOVE` or `COPY` names a database. */
+export function findDestinationDatabaseIndex(args: readonly Buffer[]): number | undefined {
+  const name = toKeyword(args[0]);
+  if (name === 'move') return args.length > 2 ? 2 : undefined;
+  const optionIndex =
+    name === 'copy' ? args.slice(0, -1).findIndex((arg, index) => index > 2 && toKeyword(arg) === 'db') : -1;
+  return optionIndex < 0 ? undefined : optionIndex + 1;
 }

@@ -5,10 +5,15 @@ import { encodeCommand } from './resp.ts';
 
 /**
  * Deletes the keys of a database that match a pattern, or all if the pattern is empty. It is a script, so that nothing is deleted in another
- * database if the server refuses the `SELECT`.
+ * database if the server refuses the `SELECT`. Where `FLUSHDB` is disabled or not permitted, it deletes key by key, as for a prefix.
  */
 const emptyingScript = `redis.call('SELECT', ARGV[1])
-if ARGV[2] == '' then return redis.call('FLUSHDB', 'ASYNC') end
+if ARGV[2] == '' then
+  local reply = redis.pcall('FLUSHDB', 'ASYNC')
+  local reason = reply.err or ''
+  if not (reason:find('Unknown') or reason:find('ACL') or reason:find('The user')) then return reply end
+  ARGV[2] = '*'
+end
 local cursor = '0'
 repeat
   local page = redis.call('SCAN', cursor, 'MATCH', ARGV[2], 'COUNT', 1000)

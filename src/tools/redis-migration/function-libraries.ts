@@ -4,12 +4,18 @@ import { KeyRefusedError } from '../retrying-client.ts';
 import type { DatabaseClients } from './database-clients.ts';
 import { toList } from './plan/paced-reader.ts';
 import { unavailableCommandPattern } from './redis-client.ts';
-import { RedisError } from './resp.ts';
+import { RedisError, type RedisReply } from './resp.ts';
 
 /** The code of each function library, by name. Empty if the server has no functions, or does not show them to this user. */
 export async function fetchLibraries(clients: DatabaseClients): Promise<ReadonlyMap<string, string>> {
   const client = await clients.get(0);
-  const reply = await client.callExpecting(unavailableCommandPattern, ['FUNCTION', 'LIST', 'WITHCODE']);
+  return parseLibraries(
+    await client.callExpecting(unavailableCommandPattern, ['FUNCTION', 'LIST', 'WITHCODE']),
+  );
+}
+
+/** Parses the reply to `FUNCTION LIST WITHCODE`. */
+export function parseLibraries(reply: RedisReply): ReadonlyMap<string, string> {
   return new Map(
     toList(reply).map((library) => {
       const fields = toList(library).map(String);

@@ -6,12 +6,15 @@
 import { CommandFailure } from '../../program/command-failure.ts';
 import type { Chunks } from '../line-reader.ts';
 import type { DeferredExpiries } from './deferred-expiries.ts';
+import { restrictCommand, restrictKey } from './import-scope.ts';
 import { IncrementalReader } from './incremental-reader.ts';
+import { KeyScope } from './key-scope.ts';
 import { eofMarkerBytes } from './replication-client.ts';
 import { readRespCommands, unreadableEntry, type CommandSender, type RedisEntry } from './command-sender.ts';
 import {
   readSnapshot,
   UnknownValueTypeError,
+  type FieldExpiryMapper,
   type SnapshotEntry,
   type SnapshotLibrary,
 } from './rdb-reader.ts';
@@ -32,6 +35,8 @@ interface RedisFileOptions {
   readonly sender: CommandSender;
   /** The expiries that are deferred until the end of the import. All passes over a file share this object. */
   readonly expiries: DeferredExpiries;
+  /** The keys to import; all by default. A scope has no function libraries. */
+  readonly scope?: KeyScope;
   /** Reports skipped data that is not the value of a key. */
   readonly onWarning?: (message: string) => void;
 }
@@ -77,25 +82,28 @@ async function* withDeferredExpiries(
 
 async function* readEntries(
   input: IncrementalReader,
-  { sender, expiries, onWarning }: RedisFileOptions,
+  { sender, expiries, scope = KeyScope.whole, onWarning }: RedisFileOptions,
 ): AsyncGenerator<RedisEntry> {
   let number = 1;
   let section = await peekSection(input);
   const isSnapshot = section === 'snapshot';
+  const deferFieldExpiry: FieldExpiryMapper = (fileKey, atMs) => {
+    const key = scope.toClusterKey(fileKey);
+    return key === undefined ? atMs : expiries.deferFieldExpiry(key, atMs);
+  };
   try {
     for (; section === 'snapshot'; section = await peekSection(input)) {
-      for await (const entry of readSnapshot(
-        input,
-        (key, atMs) => expiries.deferFieldExpiry(key, atMs),
-        onWarning,
-      ))
-        yield 'code' in entry
-          ? toLibraryEntry(entry, number++, sender)
-          : toImportEntry(
-              { ...entry, expiresAtMs: expiries.deferKeyExpiry(entry, entry.expiresAtMs) },
-              number++,
-              sender,
-            );
+      for await (const fileEntry of readSnapshot(input, deferFieldExpiry, onWarning)) {
+        if ('code' in fileEntry) {
+          if (scope.isWhole) yield toLibraryEntry(fileEntry, number++, sender);
+          else onWarning?.('The function libraries were skipped, because they belong to no scope.');
+          continue;
+        }
+        const entry = restrictKey(fileEntry, scope);
+        if (entry === undefined) continue;
+        const expiresAtMs = expiries.deferKeyExpiry(entry, entry.expiresAtMs);
+        yield toImportEntry({ ...entry, expiresAtMs }, number++, sender);
+      }
     }
   } catch (error) {
     if (!(error instanceof UnknownValueTypeError)) throw error;
@@ -103,7 +111,11 @@ async function* readEntries(
     return;
   }
   if (section === 'commands' || !isSnapshot)
-    yield* sender.readEntries(readRespCommands(input), number, expiries);
+    yield* sender.readEntries(readRespCommands(input), {
+      from: number,
+      expiries,
+      restrict: (command) => restrictCommand(command, scope),
+    });
   else if (section === 'other') {
     const trailerOffset = input.position;
     while (!(await input.isAtEnd()))
@@ -129,7 +141,7 @@ async function peekSection(input: IncrementalReader): Promise<'snapshot' | 'comm
 function toLibraryEntry({ code }: SnapshotLibrary, number: number, sender: CommandSender): RedisEntry {
   return {
     number,
-    command: { database: 0, args: loadLibraryArgs },
+    command: { database: 0, args: [...loadLibraryArgs, code] },
     isFromSnapshot: true,
     bytes: code.length,
     name: () => `Function library ${code.toString('latin1', 0, nameBytesMax).replace(/[\r\n][^]*/, '')}`,
@@ -145,6 +157,7 @@ export function toImportEntry(entry: SnapshotEntry, number: number, sender: Comm
     number,
     command: { database: entry.database, args: [setName, entry.key, noValue] },
     isFromSnapshot: true,
+    snapshotEntry: entry,
     bytes: 'stored' in entry ? entry.stored.value.length : 0,
     name: () => formatKey(entry),
     parse: () => {

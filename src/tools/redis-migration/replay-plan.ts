@@ -11,10 +11,16 @@
 
 import { toKeyword, type Args } from '../../redis/command/command-args.ts';
 import { CommandFailure, UsageFailure } from '../../program/command-failure.ts';
-import { forEachConcurrently } from '../retrying-client.ts';
-import { findKeys, type CommandSender, type RedisEntry, type FileCommand } from './command-sender.ts';
-import { findDestination } from './deferred-expiries.ts';
-import { encodeKeyId, formatKeyId, isStorable, type RedisKey } from './store-keys.ts';
+import {
+  findLoadedLibrary,
+  listCommandKeys,
+  type CommandSender,
+  type RedisEntry,
+  type FileCommand,
+} from './command-sender.ts';
+import { findDestinationDatabaseIndex } from './deferred-expiries.ts';
+import { findExistingKeys } from './import-collisions.ts';
+import { encodeKeyId, formatKeyId, type RedisKey } from './store-keys.ts';
 
 /** What a flush can empty: one database, all databases, the function libraries or the script cache. */
 type Scope = number | 'databases' | 'function' | 'script';
@@ -37,9 +43,6 @@ interface InputDescription {
   readonly isPlain: boolean;
 }
 
-/** The number of distinct keys that are collected before the cluster is asked whether they exist. */
-const keysPerBatch = 10_000;
-
 export class ReplayPlan {
   /** For each scope, the entry number of its last flush. */
   readonly #lastFlushes = new Map<Scope, number>();
@@ -57,6 +60,11 @@ export class ReplayPlan {
   /** Whether the input is a plain file of commands. If not, `scan` must read the input before `select` does, and may still find it plain. */
   get isPlain(): boolean {
     return this.#kind === 'plain';
+  }
+
+  /** Whether Redis has certainly written the input. One that only looks like an AOF may be the output of `export --format resp`. */
+  get isFromRedis(): boolean {
+    return this.#kind === 'aof';
   }
 
   get hasFlushes(): boolean {
@@ -82,7 +90,9 @@ export class ReplayPlan {
   /** Throws `CommandFailure` if the replay would differ from a load by Redis. Call it after `scan`, and before the first write. */
   async verify(read: ReadEntries, sender: CommandSender): Promise<void> {
     if (!this.#hasCommands || this.#kind === 'plain') return;
-    const conflict = await this.#findConflict(read, sender);
+    const existing = await findExistingKeys(this.#listModifiedKeys(read(), sender), sender);
+    if (existing.size === 0) return;
+    const conflict = await findKeyConflict(this.select(read()), existing);
     if (conflict !== undefined) throw this.#refusal(conflict);
   }
 
@@ -101,32 +111,25 @@ export class ReplayPlan {
     }
   }
 
-  async #findConflict(read: ReadEntries, sender: CommandSender): Promise<string | undefined> {
-    const existingIds = new Set<string>();
-    const batch = new Map<string, RedisKey>();
-    const checkBatch = async (): Promise<void> => {
-      await forEachConcurrently([...batch], async ([id, { database, key }]) => {
-        if ((await sender.runIdempotent(database, 'EXISTS', key)) === 1) existingIds.add(id);
-      });
-      batch.clear();
-    };
-    for await (const { number, command, name } of read()) {
+  /** Yields the keys whose previous values matter to the replay. Throws `CommandFailure` at a command that cannot be replayed anyway. */
+  async *#listModifiedKeys(
+    entries: AsyncIterable<RedisEntry>,
+    sender: CommandSender,
+  ): AsyncGenerator<RedisKey> {
+    for await (const { number, command, name } of entries) {
       if (command === undefined) continue;
       const [isFlushed, ...others] = scopesOf(command).map((scope) => this.#isFlushed(scope, number));
       if (others.some((other) => other !== isFlushed))
-        return `${name()} involves two databases, of which one is flushed later`;
+        throw this.#refusal(`${name()} involves two databases, of which one is flushed later`);
       if (isFlushed === true) continue;
-      if (affectsOtherData(command.args)) return `${name()} would affect the cluster's other data`;
+      if (affectsOtherData(command.args))
+        throw this.#refusal(`${name()} would affect the cluster's other data`);
       if (overwrites(command.args)) continue;
       const library = findModifiedLibrary(command.args);
       if (library !== undefined && (await hasLibrary(library, sender)))
-        return `its function library ${library} already exists in the cluster`;
-      for (const key of keysOf(command)) batch.set(encodeKeyId(key), key);
-      if (batch.size >= keysPerBatch) await checkBatch();
+        throw this.#refusal(`its function library ${library} already exists in the cluster`);
+      yield* listCommandKeys(command);
     }
-    await checkBatch();
-    if (existingIds.size > 0) return await findKeyConflict(this.select(read()), existingIds);
-    return undefined;
   }
 
   #refusal(reason: string): CommandFailure {
@@ -165,15 +168,15 @@ function classify(head: string, { name, isFolder, isPlain }: InputDescription): 
 /** A key may exist in the cluster if the file first replaces it and does not finally delete it, since a snapshot would replace it too. */
 async function findKeyConflict(
   entries: AsyncIterable<RedisEntry>,
-  existingIds: ReadonlySet<string>,
+  existing: ReadonlyMap<string, RedisKey>,
 ): Promise<string | undefined> {
   const isDeletedById = new Map<string, boolean>();
   for await (const { command } of entries) {
     if (command === undefined) continue;
     const name = toKeyword(command.args[0]);
     const deletes = /^(?:del|unlink|getdel)$/.test(name);
-    for (const [index, id] of keysOf(command).map(encodeKeyId).entries()) {
-      if (!existingIds.has(id)) continue;
+    for (const [index, id] of listCommandKeys(command).map(encodeKeyId).entries()) {
+      if (!existing.has(id)) continue;
       if (!isDeletedById.has(id) && !deletes && !overwrites(command.args))
         return `it modifies ${formatKeyId(id)}, which already exists in the cluster`;
       isDeletedById.set(id, deletes || (index === 0 && /^(?:rename|renamenx|move)$/.test(name)));
@@ -187,8 +190,8 @@ async function findKeyConflict(
 /** The library of `FUNCTION DELETE`, or of `FUNCTION LOAD` without `REPLACE`. */
 function findModifiedLibrary(args: Args): string | undefined {
   if (toKeyword(args[0]) !== 'function') return undefined;
-  const text = String(args[2]);
-  return toKeyword(args[1]) === 'delete' ? text : /^#!.*\bname=(\w+)/.exec(text)?.[1];
+  if (toKeyword(args[1]) === 'delete') return String(args[2]);
+  return toKeyword(args[2]) === 'replace' ? undefined : findLoadedLibrary(args)?.name;
 }
 
 async function hasLibrary(pattern: string, sender: CommandSender): Promise<boolean> {
@@ -234,20 +237,6 @@ function scopeOf({ database, args }: FileCommand): Scope {
 /** The scope of a command, followed by the second database that it changes, if any. */
 function scopesOf(command: FileCommand): readonly Scope[] {
   const { args } = command;
-  const other =
-    toKeyword(args[0]) === 'swapdb' ? Number(args[2]) : sourceAndDestination(command)?.[1].database;
-  return other === undefined ? [scopeOf(command)] : [scopeOf(command), other];
-}
-
-function keysOf(command: FileCommand): readonly RedisKey[] {
-  const { database, args } = command;
-  return (sourceAndDestination(command) ?? findKeys(args).map((key) => ({ database, key }))).filter(
-    isStorable,
-  );
-}
-
-function sourceAndDestination({ database, args }: FileCommand): [RedisKey, RedisKey] | undefined {
-  const source = { database, key: args[1] ?? Buffer.alloc(0) };
-  const destination = findDestination(args, source);
-  return destination && [source, destination];
+  const index = toKeyword(args[0]) === 'swapdb' ? 2 : findDestinationDatabaseIndex(args);
+  return index === undefined ? [scopeOf(command)] : [scopeOf(command), Number(args[index])];
 }
