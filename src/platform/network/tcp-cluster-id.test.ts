@@ -9,6 +9,8 @@ import { RecordingHandler } from '../../../test/support/ports/transport-contract
 import { baseLevel } from '../../core/cluster/cluster-level.ts';
 import type { TransportConfig } from '../../ports/transport.ts';
 import { ClusterIdentity } from '../../node/peers/identity/cluster-identity.ts';
+import { networkLimits } from '../network-limits.ts';
+import { SystemClock } from '../system-clock.ts';
 
 const [n1, n2] = [nodeId('n1'), nodeId('n2')];
 const [shop, staging] = ['a'.repeat(32), 'b'.repeat(32)];
@@ -85,6 +87,27 @@ for (const [channel, withMembers] of [
       }, withMembers));
   }
 }
+
+test('two nodes that refuse each other log both reasons, and only once', (context) =>
+  withClusters(async ([member, empty]) => {
+    let nowMs = 0;
+    context.mock.method(
+      SystemClock.prototype,
+      'monotonicNow',
+      () => (nowMs += networkLimits.connectionLogIntervalMs),
+    );
+    member.admission.checkSide = () => 'its former disk is awaited';
+    await start(empty, undefined);
+    await start(member, shop);
+    await empty.observer.untilLogged('peer.refused-us', /^WRONG_CLUSTER: its former disk is awaited/);
+    await member.observer.untilLogged('peer.refused-us', /^NO_CLUSTER_ID/);
+    await empty.observer.untilCounted('peers.refused', 3);
+    for (const { observer } of [member, empty])
+      assert.deepEqual(
+        ['peer.refused', 'peer.refused-us'].map((event) => observer.messages(event).length),
+        [1, 1],
+      );
+  }));
 
 for (const [who, diallerId, acceptorId] of [
   ['is dialled by', shop, undefined],

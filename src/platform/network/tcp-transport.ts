@@ -94,6 +94,8 @@ export class TcpTransport implements Transport {
   #cancelProbeTimer: CancelTimer = () => undefined;
   readonly #unknownDiallers = new UnknownDiallers();
   readonly #logThrottle = new LogThrottle();
+  /** For this node's own refusals. If two nodes refuse each other, one throttle would see a changed message at every attempt. */
+  readonly #refusalThrottle = new LogThrottle();
   #connectionsToFlush: PeerConnection[] = [];
   /** True while `flushAfter` is running. `send` then need not schedule a flush. */
   #isInFlushAfter = false;
@@ -218,10 +220,10 @@ export class TcpTransport implements Transport {
     const channel = this.#openChannel(peer);
     this.#startHandshake(channel, this.#policy.createContext(peer.id), (result) => {
       this.#policy.onDialResult(peer.id, result);
-      const isUnknownToPeer = result.kind === 'refused-by-peer' && result.refusal.code === 'UNKNOWN_NODE';
-      // Report `UNKNOWN_NODE` refusals, because a peer that doesn't know this node will not dial it. Other failures of a probe are
-      // expected.
-      if (isUnknownToPeer || result.kind === 'open')
+      const code = result.kind === 'refused-by-peer' ? result.refusal.code : undefined;
+      // Only a probe may show these refusals: a peer that doesn't know this node will not dial it, and a node without a cluster id refuses a
+      // peer's dial before that peer has judged it. Other failures of a probe are expected.
+      if (code === 'UNKNOWN_NODE' || code === 'WRONG_CLUSTER' || result.kind === 'open')
         this.#onHandshakeResult(result, channel.socket, { dialledId: peer.id });
     });
   }
@@ -436,6 +438,7 @@ export class TcpTransport implements Transport {
     });
     this.#connections.set(peer.id, connection);
     this.#logThrottle.reset(peer.id);
+    this.#refusalThrottle.reset(peer.id);
     this.#options.observer.count('peers.connected');
     this.#options.observer.log('info', 'peer.connected', `connected to ${peer.id}`, { ...peer });
     this.#admission.onAcceptedBy(peer.id);
@@ -495,7 +498,8 @@ export class TcpTransport implements Transport {
 
   #logThrottled(source: string, level: LogLevel, event: string, message: string): void {
     const { clock, observer } = this.#options;
-    if (!this.#logThrottle.shouldLog(source, message, clock.monotonicNow())) return;
+    const throttle = event === 'peer.refused' ? this.#refusalThrottle : this.#logThrottle;
+    if (!throttle.shouldLog(source, message, clock.monotonicNow())) return;
     observer.log(level, event, message, { peer: source });
   }
 }

@@ -15,6 +15,7 @@ import type {
 
 export class RecordingAdmission implements PeerAdmission {
   cluster: ClusterAdmission | undefined;
+  checkSide: PeerAdmission['checkSide'];
   /** The distinct refusals of this node's incarnation by peers, such as `n2 knows 7.1: ROLLED_BACK`. */
   readonly refusals: string[] = [];
   /** Called on every refusal, including duplicates. */
