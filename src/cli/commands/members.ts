@@ -194,12 +194,7 @@ export const removeCommand = withExamples(
 
 async function remove(ids: readonly string[], options: RemoveOptions): Promise<void> {
   if (options.withoutMajority !== true) {
-    if (options.acceptLoss !== true) {
-      return await planChanges(
-        ids.map((id) => ({ id, go: 'remove' })),
-        options,
-      );
-    }
+    if (options.acceptLoss !== true) return await planRemoval(ids, options);
     throw new UsageFailure(
       'Give --accept-loss to "apply" instead. "remove" only plans the change, unless --without-majority is set.',
     );
@@ -323,5 +318,15 @@ interface PlannedChange {
 async function planChanges(changes: readonly PlannedChange[], options: MembersOptions): Promise<void> {
   const admin = await createAdminClient(options);
   await admin.request('POST /cluster/wishes', { wishes: changes });
+  await showPlan(admin, options);
+}
+
+/** For a node that is already removed, the request is no plan: it ends the wait for the node's data at once. */
+async function planRemoval(ids: readonly string[], options: MembersOptions): Promise<void> {
+  const admin = await createAdminClient(options);
+  const { removed } = await admin.request('GET /cluster');
+  await admin.request('POST /cluster/wishes', { wishes: ids.map((id) => ({ id, go: 'remove' })) });
+  for (const id of ids.filter((each) => removed.some(({ node }) => node === each)))
+    printText(options, `The cluster no longer waits for the data of ${id}.`);
   await showPlan(admin, options);
 }

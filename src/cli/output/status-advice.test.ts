@@ -168,6 +168,18 @@ test('the peers of a node that is cut off are not blamed', () => {
   assert.match(advice, /^n1 reaches no other node.*\nn1 is running, but is unreachable from n2, n3[^\n]*$/);
 });
 
+test('the network is not blamed for an empty disk that is refused because its removal is planned', () => {
+  const cluster = { changing: false, members: [{ id: 'n3', node: 'n3', wish: { go: 'remove' as const } }] };
+  const advise = (cause: string): string =>
+    adviceFor(
+      member('n1', { cluster }, 'n3'),
+      member('n2', {}, 'n3'),
+      member('n3', { antiEntropy: { ...rebuilding, evidence: { ...rebuilding.evidence, cause } } }, 'n1 n2'),
+    );
+  assert.match(advise('fresh'), /^n3 has an empty disk, [^\n]*: mini-dynamo cancel$/);
+  assert.match(advise('damaged'), /check its network/);
+});
+
 test('the finding on a sick node or a link replaces the advice on reaching it', () => {
   const advise = (finding: Partial<Finding>, ...members: readonly MemberState[]): string =>
     statusAdvice(members, (...words) => words.join(' '), 0, [

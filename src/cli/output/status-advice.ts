@@ -199,19 +199,30 @@ function reachabilityAdvice(
   const perMember = [...new Set(missing.map(({ id }) => id))].map((id) => {
     const member = findMember(id) ?? { id, node: nodeOf(id), isUp: false };
     const unreachableFrom = brokenLinks.filter((entry) => entry.id === id).map(({ from }) => from);
-    const advice = adviseOnRunningMember(member, { members, unreachableFrom });
+    const advice = adviseOnRunningMember(member, { members, unreachableFrom }, command);
     return { member, advice };
   });
   const stopped = perMember.flatMap(({ member, advice }) => (advice === undefined ? [member] : []));
-  const isolation = isolatedNodes.map(
-    (node) =>
-      `${node} reaches no other node, so it may be cut off itself: check its network, and run status on another machine.`,
-  );
+  const isolation = isolatedNodes
+    .filter((node) => !isRefusedAsEmpty(node, members))
+    .map(
+      (node) =>
+        `${node} reaches no other node, so it may be cut off itself: check its network, and run status on another machine.`,
+    );
   return [
     ...isolation,
     ...perMember.flatMap(({ advice }) => advice ?? []),
     ...adviseOnStoppedMembers(stopped, { members, hasOnlyIsolatedViews }, command),
   ];
+}
+
+/** Whether a node runs on a new disk although its removal is planned (node/members/awaited-disk.ts). */
+function isRefusedAsEmpty(node: string, members: readonly MemberState[]): boolean {
+  const rows = members.flatMap(({ cluster }) => cluster?.members ?? []);
+  return (
+    rows.some((row) => row.node === node && row.wish?.go === 'remove') &&
+    members.some((member) => member.node === node && member.antiEntropy?.evidence.cause === 'fresh')
+  );
 }
 
 function findNodeOf(id: string, members: readonly MemberState[]): string {
@@ -229,8 +240,11 @@ interface MissingMemberContext {
 function adviseOnRunningMember(
   member: MemberState,
   { members, unreachableFrom }: MissingMemberContext,
+  command: CommandFormatter,
 ): string | undefined {
   const { id, node, isUp, isHanging = false, failure } = member;
+  if (unreachableFrom.length > 0 && isRefusedAsEmpty(node, members))
+    return `${node} has an empty disk, which the other nodes refuse while its removal is planned. Start it on its former disk. If that disk is lost, finish the removal, or rebuild ${node} instead: ${command('cancel')}`;
   const views = listViews(id, members);
   const isSeenByPeer = views.some(({ up }) => up);
   if (!isUp && isSeenByPeer && failure === 'closed') {
