@@ -11,6 +11,7 @@ import {
   type RawRedisClient,
   type RedisHarness,
 } from '../../../test/support/redis/test-harness.ts';
+import type { ScanRequest } from '../../node/requests/api/request-outcomes.ts';
 import { findDatabase, toKeyName } from '../../redis/command/database.ts';
 import { User } from './users.ts';
 
@@ -32,6 +33,7 @@ async function startStore(context: TestContext): Promise<Store> {
     ops: { isAdmin: true },
     zero: { ...application, databases: [0], isMonitor: true },
     three: { ...application, databases: [3] },
+    jobs: { databases: [3], write: ['bull:1'] },
     carts: { databases: [0, 3], write: ['cart:'], read: [''], mayFlush: true },
   });
   const redis = await startRedisHarness(context, { access, mayFlush: true, groups });
@@ -216,6 +218,25 @@ test('the estimate for a large store counts no database but those of the user', 
   const all = await estimate('ops');
   assert.equal(all.length, 3);
   assert.deepEqual([await estimate('zero'), await estimate('carts')], [all.slice(0, 1), all.slice(0, 2)]);
+});
+
+test('INFO counts a large key group without listing it, unless the user has only some keys of a database [slow]', async (context) => {
+  const { node, open } = await startStore(context);
+  const names = Array.from({ length: 1_100 }, (_, index) => `bull:${index}`);
+  for (const database of [0, 3, 13]) await call(await open('ops', database), `MSET ${names.join(' x ')} x`);
+  const scan = context.mock.method(node, 'scan');
+  const count = async (user: string): Promise<string> => {
+    scan.mock.resetCalls();
+    const info = String(await call(await open(user, 0), 'INFO keyspace'));
+    const requests = scan.mock.calls.map(({ arguments: [request] }): ScanRequest => request);
+    const isListed = requests.some(({ summarizesGroupsAbove }) => summarizesGroupsAbove === Infinity);
+    return `${info.match(/^db\d+:keys=\d+/gm)?.join()}${isListed ? ' listed' : ''}`;
+  };
+  assert.deepEqual([await count('zero'), await count('three')], ['db0:keys=1104', 'db3:keys=1104']);
+  assert.equal(await count('jobs'), 'db3:keys=211 listed');
+  const storage = { ...node.storage(), keys: 1_000_000 };
+  context.mock.method(node, 'storage', () => storage);
+  assert.equal(await count('zero'), 'db0:keys=1104');
 });
 
 test('a user may flush only a database that the user may wholly write', async (context) => {

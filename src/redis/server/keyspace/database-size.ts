@@ -119,7 +119,9 @@ async function takeSample(
   session: Session,
   { database, prefix = database.prefix, slots, recordPrefixes, tagGroups }: Scope,
 ): Promise<Sample> {
-  const { node, server, mayReadAll } = session;
+  const { node, server } = session;
+  // Other databases are left out of the count, so this covers all counted keys even if the user is confined to database 0.
+  const mayReadAll = session.isPermitted((user) => user.mayRead(database.prefix));
   const request = {
     limit: keysPageMax,
     prefix,

@@ -14,9 +14,10 @@ import type {
 import { clientLimits } from '../../../serving/client-limits.ts';
 import { nextSlice } from '../../../serving/operations/time-slices.ts';
 import type { SlotShare } from '../cluster/slot-map.ts';
-import { toKeyName, toStoredKey } from '../../command/database.ts';
+import { reservedPrefixes, toKeyName, toStoredKey } from '../../command/database.ts';
 import type { KeyListing, KeyQuery } from '../../command/key-handle.ts';
 import { CommandError } from '../../protocol/reply.ts';
+import { splitByDatabase } from './key-counts.ts';
 import type { Session } from '../session.ts';
 import { formatStoreError } from '../../engine/store-replies.ts';
 
@@ -96,14 +97,11 @@ function filterByDatabase({ server }: Session, entries: readonly KeyEntry[]): re
  *
  * - `share` (default): the client's database. A cluster-mode client gets only the keys in this node's hash slots.
  * - `database`: the client's whole database.
- * - `all`: all databases, with the keys in their stored form.
+ * - `all`: all databases, with the keys in their stored form. A summarized group has one entry for each database.
  */
 export async function* scanKeyPages(
   session: Session,
-  options: Pick<
-    ScanRequest,
-    'summarizesGroupsAbove' | 'countedPrefixes' | 'startInGroup' | 'prefix' | 'timeline'
-  > & {
+  options: Pick<ScanRequest, 'summarizesGroupsAbove' | 'startInGroup' | 'prefix' | 'timeline'> & {
     readonly scope?: 'share' | 'database' | 'all';
     readonly from?: Token;
   } = {},
@@ -120,11 +118,14 @@ export async function* scanKeyPages(
         timeline,
         splitsGroups: true,
         summarizesGroupsAbove,
-        ...(options.countedPrefixes && { countedPrefixes: options.countedPrefixes }),
+        ...(scope === 'all' && { countedPrefixes: reservedPrefixes }),
         ...(startInGroup === undefined ? {} : { startInGroup }),
       }),
     );
-    const scopedEntries = scope === 'all' ? page.entries : filterByDbAndSlots(session, page.entries, share);
+    const scopedEntries =
+      scope === 'all'
+        ? page.entries.flatMap(splitByDatabase)
+        : filterByDbAndSlots(session, page.entries, share);
     const mayRead = (key: Uint8Array): boolean =>
       scope === 'all' ? session.isPermitted((user) => user.mayRead(key)) : session.mayRead(key);
     yield session.mayReadAll ? scopedEntries : scopedEntries.filter(({ key }) => mayRead(key));

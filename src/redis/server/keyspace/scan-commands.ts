@@ -19,7 +19,7 @@ import type { KeyEntry, ScanPosition, ScanRequest } from '../../../node/requests
 import type { SlotShare } from '../cluster/slot-map.ts';
 import type { Command } from '../../engine/call.ts';
 import { toKeyword, syntaxError, type Args } from '../../command/command-args.ts';
-import { reservedPrefixes, toKeyName, toStoredKey } from '../../command/database.ts';
+import { databases, toKeyName, toStoredKey } from '../../command/database.ts';
 import { defineCommand } from '../../command/define-command.ts';
 import type { OperationKeyGroup, KeyHandle, KeyListing, KeyQuery } from '../../command/key-handle.ts';
 import { parseInteger } from '../../protocol/numbers.ts';
@@ -44,8 +44,8 @@ import {
 import { OperationMeter, type MeteredRequest } from '../../memory/operation-meter.ts';
 import { ReplyBuilder } from '../../memory/reply-builder.ts';
 import { estimateDatabaseSize, estimateDatabaseSizes } from './database-size.ts';
-import { getDatabaseCounts, splitByDatabase, type KeyCounts } from './key-counts.ts';
-import { buildDatabaseScope } from './key-scopes.ts';
+import { getDatabaseCounts, type KeyCounts } from './key-counts.ts';
+import { buildDatabaseScope, listReadPrefixes } from './key-scopes.ts';
 import { formatStoreError } from '../../engine/store-replies.ts';
 import { encodeCursor, isCursorAfter, decodeCursor, resumeScan, tagCursor } from './scan-cursor.ts';
 import type { Session } from '../session.ts';
@@ -329,18 +329,19 @@ async function countKeys(session: Session, _args: Args, request?: MeteredRequest
 
 /** Counts the live keys of each database, keyed by database index. If there are too many keys to count, estimates them. */
 export async function countKeysByDatabase(session: Session): Promise<ReadonlyMap<number, KeyCounts>> {
-  const { node, server, mayReadAll } = session;
+  const { node, server } = session;
   // A cluster-mode client uses only one database.
   if (server.clusterClients.chooseShare(session, 'count') !== undefined)
     return new Map([[server.database.index, await estimateDatabaseSize(session)]]);
   if (node.storage().keys > clientLimits.redisKeysCountedMax) return await estimateDatabaseSizes(session);
   const counts = new Map<number, KeyCounts>();
-  const summarizesGroupsAbove = mayReadAll ? clientLimits.keysPageMax : Infinity;
-  const options = { scope: 'all', summarizesGroupsAbove, countedPrefixes: reservedPrefixes } as const;
-  for await (const entries of scanKeyPages(session, options)) {
+  const readsWholeDatabases = listReadPrefixes(session).every((own) =>
+    databases.some(({ prefix }) => own.equals(prefix)),
+  );
+  const summarizesGroupsAbove = readsWholeDatabases ? clientLimits.keysPageMax : Infinity;
+  for await (const entries of scanKeyPages(session, { scope: 'all', summarizesGroupsAbove })) {
     const nowMs = server.wallNow();
-    for (const entry of entries.flatMap(splitByDatabase))
-      getDatabaseCounts(counts, entry.key)?.add(entry, nowMs);
+    for (const entry of entries) getDatabaseCounts(counts, entry.key)?.add(entry, nowMs);
   }
   return counts;
 }
