@@ -264,6 +264,8 @@ test(
     assert.deepEqual(filesIn(folder), before);
     useOwnCa(folder, 'server-only');
     await assert.rejects(renewCertificates(folder, [], []), /must be serverAuth and clientAuth/);
+    useOwnCa(folder, 'intermediate');
+    await assert.rejects(renewCertificates(folder, [], []), /not in the ca file"\..* whole chain/);
   },
 );
 

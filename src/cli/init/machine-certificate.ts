@@ -50,7 +50,8 @@ export async function issueMachineCertificate(
       : '';
   throw new CommandFailure(
     `The CA in ca.crt cannot certify ${refusedNames.join(', ')} for ${name}: a TLS handshake fails with "${second.refusal}".${sharedHostNote} ` +
-      'No file was changed. Use names that the CA permits, or replace the CA (docs/operations/runbooks.md#replace-the-ca).',
+      'No file was changed. ca.crt needs the whole chain up to its root, and each CA must permit the names. ' +
+      'Otherwise replace the CA (docs/operations/runbooks.md#replace-the-ca).',
   );
 }
 

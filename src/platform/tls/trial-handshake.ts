@@ -8,7 +8,7 @@ import { duplexPair } from 'node:stream';
 import { connect, createServer, type TLSSocket } from 'node:tls';
 
 import { errorMessageOf } from '../../core/errors.ts';
-import { describeCertificateError } from './tls-error.ts';
+import { describeCertificateError, describeTlsError } from './tls-error.ts';
 
 /** Resolves to the reason why the certificate is refused, as a server's or as a client's; undefined if both ends accept it. Takes PEM. */
 export async function tryHandshake(
@@ -30,7 +30,7 @@ export async function tryHandshake(
     const [socket] = await Promise.all([accepted, once(client, 'secureConnect')]);
     return socket.authorized ? undefined : describeCertificateError(String(socket.authorizationError));
   } catch (error) {
-    return errorMessageOf(error);
+    return (error instanceof Error ? describeTlsError(error) : undefined) ?? errorMessageOf(error);
   } finally {
     client.destroy();
     serverEnd.destroy();
