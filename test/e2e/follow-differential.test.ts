@@ -236,6 +236,15 @@ const scenarios: Readonly<Record<string, (move: Move) => Promise<void>>> = {
     const { first, second, replica } = await move.redis.startCluster();
     const writer = await move.startWriter(first, 0);
     await Promise.all([move.follow(replica), move.follow(second)]);
+    const { stdout } = await runCommand([
+      'follow',
+      `127.0.0.1:${replica.port}`,
+      '--plan',
+      '--json',
+      '--config',
+      'missing.json',
+    ]);
+    assert.deepEqual((JSON.parse(stdout) as { readonly unread: unknown }).unread, []);
     await move.cutOver(writer);
   },
 

@@ -242,6 +242,11 @@ describe('follow --plan', { skip: withoutReferenceRedis() }, () => {
         [code, /one shard of a Redis Cluster.*\n.*\n {2}(.*)/.exec(stdout)?.[1]],
         [0, other.address],
       );
+    await redis.call('ACL', 'SETUSER', 'default', '-readonly');
+    assert.match(
+      (await runCommand(['follow', ...args, ...planAlone])).stdout,
+      /'readonly' command[^]*\+readonly/,
+    );
   });
 
   test(

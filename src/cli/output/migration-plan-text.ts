@@ -7,7 +7,7 @@ import { describeShard, toShardJson } from '../../tools/redis-migration/cluster-
 import { scopeAdvice } from '../../tools/redis-migration/collisions.ts';
 import type { LeftKeys } from '../../tools/redis-migration/plan/left-behind.ts';
 import type { MigrationPlan } from '../../tools/redis-migration/plan/migration-plan.ts';
-import { followAclRules } from '../../tools/redis-migration/plan/source-settings.ts';
+import { clusterAclRules, followAclRules } from '../../tools/redis-migration/plan/source-settings.ts';
 import type { UsedCommand } from '../../tools/redis-migration/plan/used-commands.ts';
 import { decodeKeyId, formatKey, formatKeyId, toKeyJson } from '../../tools/redis-migration/store-keys.ts';
 import {
@@ -118,7 +118,7 @@ function formatSource(plan: MigrationPlan): readonly string[] {
     ...formatSection(
       'The server forbids replication with this login',
       replicationRefusal === undefined ? [] : [replicationRefusal],
-      `follow needs a user with the ACL rules ${followAclRules}`,
+      `follow needs a user with the ACL rules ${followAclRules}${shard === undefined ? '' : ` ${clusterAclRules}`}`,
       'Without one, the downtime is longer: stop the writers, save a snapshot, and run:',
       `  ${formatCommandLine('import', 'dump.rdb', ...scope.toArguments())}`,
     ),

@@ -7,6 +7,7 @@
 
 import { CommandFailure } from '../../../program/command-failure.ts';
 import type { LongTask } from '../../long-task.ts';
+import { isClusterEnabled } from '../cluster-shard.ts';
 import type { RedisClient } from '../redis-client.ts';
 import { RedisError, type Arg, type RedisReply } from '../resp.ts';
 import type { RedisKey } from '../store-keys.ts';
@@ -44,6 +45,8 @@ export class PacedReader {
   }
 
   static async open(client: RedisClient, pacing: Pacing): Promise<PacedReader> {
+    // Otherwise a Redis Cluster replica redirects every read. If it refuses, the redirects are listed as unread.
+    if (isClusterEnabled(String(await client.call('INFO', 'cluster')))) await client.call('READONLY');
     return new PacedReader(client, pacing, await client.call('CLIENT', 'NO-TOUCH', 'ON'));
   }
 

@@ -3,7 +3,7 @@
  * as unchecked, and never taken for the default.
  */
 
-import { findShard, type Shard } from '../cluster-shard.ts';
+import { findShard, isClusterEnabled, type Shard } from '../cluster-shard.ts';
 import type { RedisClient } from '../redis-client.ts';
 import { RedisError } from '../resp.ts';
 import { parseInfoFields } from '../server-state.ts';
@@ -26,9 +26,12 @@ const followCalls = [
   'INFO',
   'FUNCTION DUMP',
 ].map((call) => call.split(' '));
+/** The further commands that `follow` sends to a Redis Cluster. */
+const clusterCalls = [['READONLY'], ['CLUSTER', 'NODES']];
 
 /** The ACL rules of a user who may run `follow`. */
 export const followAclRules = `~* ${followCalls.map(([name = '']) => `+${name.toLowerCase()}`).join(' ')}`;
+export const clusterAclRules = clusterCalls.map((call) => `+${call.join('|').toLowerCase()}`).join(' ');
 
 export interface Eviction {
   readonly policy: string;
@@ -88,7 +91,10 @@ export async function readSourceSettings(
       role === 'master'
         ? undefined
         : `${fields.get('master_host') ?? '?'}:${fields.get('master_port') ?? '?'}`,
-    replicationRefusal: await findReplicationRefusal(source, user),
+    replicationRefusal: await findReplicationRefusal(source, user, [
+      ...followCalls,
+      ...(isClusterEnabled(String(info)) ? clusterCalls : []),
+    ]),
     lacksFlushAll: await lacksCommand(client, 'flushall'),
     eviction: policy === 'noeviction' || bytes === 0 ? undefined : { policy, bytes },
     eventFlags: /[KE]/.test(flags) && /[^KE]/.test(flags) ? flags : undefined,
@@ -119,13 +125,14 @@ async function lacksCommand(client: RedisClient, name: string): Promise<boolean>
 async function findReplicationRefusal(
   { client, unchecked }: Source,
   user: string,
+  calls: readonly (readonly string[])[],
 ): Promise<string | undefined> {
   if (await lacksCommand(client, 'psync')) return 'the server has no command PSYNC';
   // Without arguments, this command does nothing.
   const handshake = await client.call('REPLCONF');
   if (handshake instanceof RedisError && /^NOPERM|unknown command/.test(handshake.message))
     return handshake.message;
-  for (const call of followCalls) {
+  for (const call of calls) {
     const verdict = await client.call('ACL', 'DRYRUN', user, ...call);
     if (verdict === 'OK') continue;
     if (!(verdict instanceof RedisError)) return String(verdict);
