@@ -74,6 +74,8 @@ export const userSchema = z.object({
   admin: z.boolean(),
   monitor: z.boolean(),
   reads_all: z.boolean(),
+  read_prefixes: z.array(z.string()).optional().describe('of the stored keys that the user may read'),
+  databases: z.array(z.number()).optional().describe('to which the user is confined, whatever the prefixes'),
   writes: z.boolean(),
 });
 export type UserPage = z.infer<typeof userSchema>;

@@ -13,6 +13,7 @@ import { exportKeys } from '../../tools/export-keys.ts';
 import type { ExportedPart } from '../../tools/expired-field-filter.ts';
 import { formatLine } from '../../tools/json-line.ts';
 import { throwIfUnfinished, runLongTask, type LongTask } from '../../tools/long-task.ts';
+import { mayReadScope } from '../../tools/readable-scope.ts';
 import { RetryingClient } from '../../tools/retrying-client.ts';
 import { CommandWriter } from '../../tools/redis-migration/command-writer.ts';
 import { encodeEmptying } from '../../tools/redis-migration/export-scope.ts';
@@ -108,8 +109,10 @@ async function runExport(task: LongTask, file: string | undefined, options: Expo
   const result = await exportKeys({ client, redisServer, task, prefix, selects, from, onRefused, write });
   // Stop silently if a downstream program such as `head` has closed the pipe.
   if (!isStdoutOpen()) return;
-  const { keyCount, isPartial, wasMigrating, next } = result;
+  const { keyCount, wasMigrating, next, failure } = result;
   await (next === undefined ? output?.finish() : output?.suspend());
+  // After a failure, the node may not answer.
+  const isPartial = result.isPartial && (failure !== undefined || !(await mayReadScope(client, scope)));
   if (options.json === true) {
     const report = {
       file: next === undefined ? file : output?.path,

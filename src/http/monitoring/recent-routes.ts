@@ -94,6 +94,8 @@ export function recentRoutes({ node, history, peerClient, access }: RecentRoutes
         admin: user?.isAdmin !== false,
         monitor: user?.isMonitor !== false,
         reads_all: user?.mayReadAll !== false,
+        read_prefixes: user?.readPrefixes.map((prefix) => Buffer.from(prefix).toString()) ?? [''],
+        ...(user?.databases && { databases: [...user.databases] }),
         writes: user?.mayWriteAny !== false,
       } satisfies UserPage);
     }),
