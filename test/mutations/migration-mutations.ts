@@ -48,10 +48,10 @@ export const migrationMutations: readonly Mutation[] = [
   },
   {
     name: 'migration-ends-at-a-redirect',
-    guarantee: 'a redirect ends the follower instead of being retried or dropped',
+    guarantee: 'a key that the server redirects does not count as copied',
     file: `${folder}/copier.ts`,
-    find: ' || error instanceof SlotMigrationError;',
-    replace: ';',
+    find: '// Unavailability is temporary',
+    replace: 'if (error instanceof SlotMigrationError) return; //',
     tests: [`${folder}/source-faults.test.ts`],
   },
   {

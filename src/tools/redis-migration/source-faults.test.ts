@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 
 import { until, type Harness } from '../../../test/support/frontends/test-harness.ts';
 import type { FakePrimary } from '../../../test/support/redis/fake-primary.ts';
@@ -33,6 +33,11 @@ function replyOnce(server: FakePrimary, words: string, reply: string): () => boo
     return reply;
   };
   return () => hasReplied;
+}
+
+function sendHeartbeats(t: TestContext, server: FakePrimary): void {
+  const timer = setInterval(() => server.propagate('PING'), 20);
+  t.after(() => clearInterval(timer));
 }
 
 async function compare(source: FakePrimary, { port }: Harness): Promise<Comparison> {
@@ -138,8 +143,7 @@ test('the changes of a replica start in the database that its snapshot names', a
   await server.run('MOVE', 'a', '2');
   server.propagate('SET', 'a', '1');
   await until(() => valueIn(cluster, '@db2/a') === '1');
-  const heartbeats = setInterval(() => server.propagate('PING'), 20);
-  t.after(() => clearInterval(heartbeats));
+  sendHeartbeats(t, server);
   assert.equal((await stop()).isConfirmed, true);
 });
 
@@ -148,6 +152,7 @@ test('a replica whose link is down confirms nothing', async (t) => {
   const { shown, stop } = startFollower(t, server, cluster);
   await until(() => shown() !== '');
   server.infoLines = ['master_link_status:down'];
+  sendHeartbeats(t, server);
   assert.equal((await stop()).isConfirmed, false);
   await assert.rejects(compare(server, cluster), /is a replica that has lost its master/);
 });
