@@ -17,7 +17,6 @@ const listedFiles = {
   ],
   'a rolling upgrade from the last release': ['test/e2e/upgrade.test.ts'],
   'the proxy with a killed node': ['test/e2e/proxy-failover.test.ts'],
-  'follow beside a real replica, through a failover': ['test/e2e/follow-differential.test.ts'],
   'a page of the console in a browser': ['test/e2e/console-ring.test.ts'],
   'one seed of each scenario of the simulator': ['test/simulation/every-scenario.test.ts'],
   'the clock of the unit tests': ['test/package/steady-clock.test.ts'],

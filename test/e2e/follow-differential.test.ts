@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { describe, test } from 'node:test';
 
-import { isInGate, pinnedSources } from '../../scripts/test/environment.mjs';
+import { pinnedSources } from '../../scripts/test/environment.mjs';
 import { slotOf } from '../../src/core/ring/partitioner.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { toList } from '../../src/tools/redis-migration/plan/paced-reader.ts';
@@ -287,15 +287,12 @@ const scenarios: Readonly<Record<string, (move: Move) => Promise<void>>> = {
   },
 };
 
-// The gate has one scenario on one server.
-for (const { name, folder } of isInGate() ? pinnedSources.slice(0, 1) : pinnedSources) {
+for (const { name, folder } of pinnedSources) {
   describe(
     `follow beside a replica of ${name}, seed ${seed}`,
     { skip: !existsSync(folder) && missing(name) },
     () => {
-      for (const [title, run] of Object.entries(scenarios).filter(
-        ([each]) => !isInGate() || each.includes('fails over'),
-      )) {
+      for (const [title, run] of Object.entries(scenarios)) {
         test(title, async () => {
           await using stack = new AsyncDisposableStack();
           await run(await Move.start(stack, folder));
