@@ -12,6 +12,7 @@ import { formatAddress } from '../../src/program/address.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { withoutReferenceRedis } from '../support/redis/reference-redis.ts';
 import { startRedis } from '../support/servers/redis-process.ts';
+import { eventually } from '../support/wait.ts';
 import { runCommand, type CommandResult } from './run-command.ts';
 import { patientTiming } from './wait-timeout.ts';
 
@@ -108,6 +109,29 @@ test('files between Redis and a cluster', { skip: withoutReferenceRedis() }, asy
     },
   );
 
+  await t.test('a hash field that has expired since the snapshot is no collision', async (context) => {
+    const source = await startServer(
+      context,
+      '--dir',
+      nodes.folder,
+      '--dbfilename',
+      'fields.rdb',
+      '--enable-debug-command',
+      'yes',
+    );
+    await source
+      .pipeline()
+      .call('DEBUG', 'SET-ACTIVE-EXPIRE', 0)
+      .hset('hash', { stays: 1, expires: 1 })
+      .call('HPEXPIRE', 'hash', 20, 'FIELDS', 1, 'expires')
+      .save()
+      .exec();
+    await eventually(async () => assert.equal(await source.hexists('hash', 'expires'), 0));
+    await cluster.pipeline().select(5).hset('hash', { stays: 1 }).exec();
+    const { code, stderr } = await run('import', join(nodes.folder, 'fields.rdb'), '--db=0:5');
+    assert.equal(code, 0, stderr);
+  });
+
   await t.test(
     'a rollback into another database than 0 restores all types, also where FLUSHDB is refused',
     async (context) => {
@@ -121,6 +145,25 @@ test('files between Redis and a cluster', { skip: withoutReferenceRedis() }, asy
         assert.match(pipeInto(server, file), /errors: 0/);
         await assertEqualTo(server, '--db=2:3');
         assert.deepEqual(await server.keys('*'), ['other']);
+      }
+    },
+  );
+
+  await t.test(
+    'a server that is too old for a key reports an error, and gets no part of it',
+    async (context) => {
+      const file = await exportFile('--db=2:3');
+      for (const [key, newCommands] of [
+        ['hash', ['HPEXPIREAT', 'HPEXPIRETIME']],
+        ['stream', ['XSETID', 'PEXPIRETIME']],
+      ] as const) {
+        const server = await startServer(
+          context,
+          ...newCommands.flatMap((name) => ['--rename-command', name, '']),
+        );
+        assert.match(pipeInto(server, file), /errors: [1-9]/);
+        await server.select(2);
+        assert.deepEqual([await server.exists(key), await server.dbsize()], [0, 5]);
       }
     },
   );

@@ -90,7 +90,7 @@ export class CommandWriter {
       [
         ...select,
         ...(isTransaction && firstIndex === 0 ? [['MULTI']] : []),
-        ...(this.#needsGuards ? commands.map((command) => guardWrite(command, target)) : commands),
+        ...(this.#needsGuards ? commands.flatMap((command) => guardWrite(command, target)) : commands),
         ...(isTransaction && isLast ? [['EXEC']] : []),
       ].map(encodeCommand),
     );

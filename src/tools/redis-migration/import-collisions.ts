@@ -14,6 +14,7 @@ import {
   encodeCollection,
   type StoredValue,
 } from '../../values/collection-codec.ts';
+import { withoutExpiredFields } from '../../values/field-expiry.ts';
 import { buildStream, toStreamContent } from '../../values/streams/stream-content.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { forEachConcurrently, KeyRefusedError } from '../retrying-client.ts';
@@ -143,7 +144,7 @@ async function selectCollisions(
   return [...collisions];
 }
 
-/** Ignores the key's expiry, as `follow` does. A value that cannot be read is not known to be equal. */
+/** Ignores the key's expiry, as `follow` does, and hash fields that have expired. A value that cannot be read is not known to be equal. */
 async function differsInCluster(
   { database, key }: RedisKey,
   parts: readonly StoredValue[],
@@ -152,7 +153,11 @@ async function differsInCluster(
   try {
     const dump = await sender.runIdempotent(database, 'DUMP', key);
     if (dump === null) return false;
-    const [actual, expected] = [parseStoredValue(dump), joinParts(parts)];
+    const nowMs = Date.now();
+    const [actual, expected] = [parseStoredValue(dump), joinParts(parts)].map(
+      (stored) => stored && withoutExpiredFields(stored, nowMs),
+    );
+    if (actual === undefined) return false;
     return (
       actual.contentType !== expected?.contentType ||
       canonicalize({ key, ...actual }) !== canonicalize({ key, ...expected })
