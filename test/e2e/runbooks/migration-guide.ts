@@ -79,11 +79,15 @@ export class MigrationGuide {
   async copy(): Promise<void> {
     const [follow = '', check = ''] = readCodeBlocks(page, '3. Copy', 2);
     await this.#startFollowing(follow);
-    await eventually(async () => {
-      // A busy machine can delay a copy, and so shift its expiry time, by more than the second that the check allows.
-      const report = await this.type(`${check.trim()} || true`);
-      assert.match(report, /^(?:.* has a different expiry time .*\n)*[1-9]\d+ keys are equal/);
-    });
+    await eventually(async () => assert.match(await this.#check(check), /\d\d keys are equal/));
+  }
+
+  /** Types a block with `--check`, and returns its report. */
+  async #check(block: string): Promise<string> {
+    // A busy machine can delay a copy, and so shift its expiry time, by more than the second that the check allows.
+    const report = await this.type(`${block.trim()} || true`);
+    assert.match(report, /^(?:.* has a different expiry time .*\n)*[1-9]\d* keys are equal/);
+    return report;
   }
 
   /** Resolves once every node knows the user, and refuses it the next database. */
@@ -109,6 +113,7 @@ export class MigrationGuide {
   /** The application must be stopped. Afterwards, Redis is unreachable. */
   async cutOver(): Promise<void> {
     await this.#stopFollowing();
+    assert.doesNotMatch(await this.#check(readCodeBlocks(page, '5. Cut over', 1).join('')), /kept changing/);
     this.machines.setLink('old', 'down');
   }
 
@@ -125,8 +130,8 @@ export class MigrationGuide {
     await eventually(() => this.type('mini-dynamo put celery first'));
     await this.type(plan);
     await this.#startFollowing(follow);
-    assert.match(await this.type(check), /^2 keys are equal, 0 differ/);
     await this.#stopFollowing();
+    assert.match(await this.type(check), /^2 keys are equal, 0 differ/);
     const user = { name: 'other', database: 3 };
     await this.addUser(user);
     const client = `redis-cli -e -u ${this.formatNewUrl(user)}`;
