@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import * as fc from 'fast-check';
 
-import { restrictToScope } from './command-effects.ts';
+import { findCrossing, restrictToScope } from './command-effects.ts';
 import { KeyScope } from './key-scope.ts';
 import { toValidStoredKey, type RedisKey } from './store-keys.ts';
 
@@ -121,7 +121,10 @@ test('a command affects only the scope, and crosses it if it also uses other key
     ],
     ['libraries', { effect: { keys: [] } }],
   ] as const)
-    assert.deepEqual(restrictToScope(effect, scope), expected);
+    assert.deepEqual(
+      { effect: restrictToScope(effect, scope), crossing: findCrossing([effect], scope) },
+      { crossing: undefined, ...expected },
+    );
 });
 
 test('an export refuses a key whose name would put it into another database', () => {
