@@ -58,13 +58,16 @@ test('a write that goes straight to consensus is ordered after an earlier plain 
     const near = counted.connect(replicas[0]);
     const far = counted.connect(counted.cluster.nodes.find((node) => !replicas.includes(node)));
     await near.call('SET key 0');
-    // The replicas promise after 10 ms and accept after 30, which is between the two writes.
+    // The replicas promise after 10 ms and accept after 30, which is between the two writes. The first leaves after its timestamp query, at 25.
     const update = far.call('EXPIRE key 600');
-    await counted.world.sleep(25_000);
-    const first = near.call('SET key first');
-    await counted.world.sleep(8_000);
-    const second = near.call('SET key second');
-    assert.deepEqual(await Promise.all([update, first, second]), [1, 'OK', 'OK']);
+    await counted.world.sleep(5_000);
+    // A Redis connection would hold back the second write itself.
+    const put = async (value: string): Promise<string | undefined> =>
+      (await replicas[0]?.api?.put({ key: Buffer.from('key'), value: Buffer.from(value) }))?.kind;
+    const first = put('first');
+    await counted.world.sleep(28_000);
+    const second = put('second');
+    assert.deepEqual(await Promise.all([update, first, second]), [1, 'stored', 'stored']);
     assert.equal(await far.call('GET key'), 'second');
   }));
 

@@ -63,6 +63,11 @@ const viaWorker: Outcomes = {
   ...plain,
   disk: '    ran      ran         dropped     dropped     ran         dropped',
 };
+/** A throttled Redis client's EOF is hidden behind its pipeline. After the stall, it races with the replies of the other worker. */
+const viaPipeline: Outcomes = {
+  ...plain,
+  disk: '    ran      ran         dropped     dropped     ran|dropped dropped',
+};
 
 type Commands = readonly (readonly string[])[];
 
@@ -107,7 +112,7 @@ function httpRow(name: string, outcomes: Outcomes, encode: Row['encode']): Row {
 }
 
 function forwarded(row: Row): Row {
-  const outcomes = row.protocol === 'redis' ? atomic : viaWorker;
+  const outcomes = row.protocol === 'redis' ? viaPipeline : viaWorker;
   return { ...row, name: `${row.name}, forwarded`, outcomes, isForwarded: true };
 }
 
@@ -242,7 +247,8 @@ for (const row of rows) {
         const outcomes = await Promise.all(
           players.map((client, index) => play(stage, row, client, stage.keys[index] ?? assert.fail())),
         );
-        assert.deepEqual(outcomes, row.outcomes[delay].trim().split(/ +/).slice(0, players.length));
+        const cells = row.outcomes[delay].trim().split(/ +/).slice(0, players.length);
+        assert.match(outcomes.join(' '), new RegExp(`^(${cells.join(') (')})$`));
         assert.equal(stage.count(`writes.dropped.${delay}`) > 0, delay !== 'none');
         assert.equal(stage.count('disk.stalled'), delay === 'disk' ? 1 : 0);
       }));

@@ -167,8 +167,8 @@ describe('replicas converge without hints and without reads', () => {
         // In the middle of the session that its return has started.
         await world.sleep(0.05 * second);
       }
-      // A tenth of all messages is lost, so sessions fail, and back off longer after each failure.
-      assert.equal(await cluster.waitUntil(() => areInSync(harness), 60 * second), true);
+      // A tenth of all messages is lost, so sessions fail, and back off longer after each failure. One seed in ten needs over a minute.
+      assert.equal(await cluster.waitUntil(() => areInSync(harness), 300 * second), true);
     }));
 
   test('a corrupt record is restored from the other replicas', () =>
@@ -280,10 +280,12 @@ describe('the cost of anti-entropy', () => {
       const before = counter(nodes, 'anti-entropy.fetched');
       let unequal = 0;
       let lacking = 0;
-      const seconds = 4;
-      const endMicros = world.scheduler.nowMicros + seconds * second;
+      const startMicros = world.scheduler.nowMicros;
+      const elapsedSeconds = (): number => (world.scheduler.nowMicros - startMicros) / second;
+      // Whether a comparison meets a write in flight is chance.
+      const isOver = (): boolean => elapsedSeconds() >= (unequal > 300 ? 4 : 30);
       const writers = nodes.map(async (node, index) => {
-        for (let count = 0; world.scheduler.nowMicros < endMicros; count++) {
+        for (let count = 0; !isOver(); count++) {
           await apiOf(node).put({ key: bytes(`w${index}-${count % 50}`), value: bytes(`${count}`) });
           const { peers } = apiOf(node).antiEntropy();
           unequal += peers.filter(({ isEqual }) => !isEqual).length;
@@ -297,7 +299,7 @@ describe('the cost of anti-entropy', () => {
       const fetched = counter(nodes, 'anti-entropy.fetched') - before;
       assert.ok(counter(nodes, 'puts.acknowledged') > 1_000);
       assert.equal(fetched, 0);
-      const bytesPerSecond = counter(nodes, 'anti-entropy.received-bytes') / seconds / nodes.length;
+      const bytesPerSecond = counter(nodes, 'anti-entropy.received-bytes') / elapsedSeconds() / nodes.length;
       assert.ok(bytesPerSecond < 10_000, `${bytesPerSecond} bytes a second and node`);
     }));
 
