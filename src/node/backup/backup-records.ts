@@ -150,7 +150,9 @@ export class BackupRecords implements AsyncDisposable {
     const ledgerRecords = await Promise.all(
       this.#stores.map(async (store) => await store.get(ledger, store.partitioner.tokenOf(ledger))),
     );
-    const transactions = ledgerRecords.flatMap((entry) => decodeLedger(entry?.version.value));
+    const transactions = ledgerRecords.flatMap((entry) =>
+      entry?.tombstone === false ? decodeLedger(entry.version.value) : [],
+    );
     const isCommitted = transactions.some(
       (transaction) => transaction.isCommitted && compareDots(transaction.dot, record) === 0,
     );

@@ -80,6 +80,24 @@ test('a backup has all of a multi-key transaction or none of it, as its transact
   assert.deepEqual(await listBackup(root), ['done 1: new', 'done 2: new', 'open 1: old', 'open 2: old']);
 });
 
+test('an intent in a backup is rolled back if its ledger is a tombstone', async (t) => {
+  const root = await mkdtemp(join(tmpdir(), 'backup-'));
+  t.after(() => rm(root, { recursive: true }));
+  const store = await openStore(root);
+  const key = bytes('open');
+  const before = encodeRecord({ key, dot: at(5), value: bytes('old') }, zlibChecksum, murmur3);
+  const after = encodeRecord({ key, dot: at(7), value: bytes('new') }, zlibChecksum, murmur3);
+  await store.merge(
+    encodeIntent({ key, token: murmurHash(key), dot: at(7) }, { ledger, before, after }, zlibChecksum),
+  );
+  const history = { ancestors: [], isComplete: true, isRewrite: true };
+  await store.merge(
+    encodeRecord({ key: ledger, dot: at(6), tombstone: true, history }, zlibChecksum, murmur3),
+  );
+  await store.close();
+  assert.deepEqual(await listBackup(root), ['open: old']);
+});
+
 test('a backup has a hinted write or delete, although a later transaction holds the older value in an intent', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'backup-'));
   t.after(() => rm(root, { recursive: true }));
