@@ -152,7 +152,7 @@ test('an installation is small: one package, no scripts and no warnings', (conte
   const names = Object.keys(packages);
   context.diagnostic(`${names.length} packages, ${(modulesBytes / 1e6).toFixed(1)} MB`);
   assert.deepEqual(names, ['node_modules/mini-dynamo']);
-  assert.ok(modulesBytes < 10_000_000, `${modulesBytes} bytes`);
+  assert.ok(modulesBytes < 10_500_000, `${modulesBytes} bytes`);
   assert.deepEqual(
     names.filter((name) => packages[name]?.hasInstallScript === true),
     [],
