@@ -61,6 +61,14 @@ export const limits = {
    * wait for it.
    */
   batchBytesMax: 1 * mebibyte,
+  /**
+   * The maximum keys of a direct commit, and the bytes of its new versions and pages. A peer checks and appends it without yielding, and
+   * small writes wait behind its batch.
+   */
+  directCommitRecordsMax: 1_024,
+  directCommitBytesMax: 1 * mebibyte,
+  /** The maximum size of the values that a direct commit replaces. Its recovery may have to write them again, in one message. */
+  directCommitOldBytesMax: 32 * mebibyte,
   /** Maximum floors in one message: 10 KiB in total. */
   floorsPerMessage: 1_024,
   /** Maximum index slots read per time slice when computing the Merkle hash of a range. Reading them takes about a millisecond. */

@@ -11,6 +11,7 @@ import type { NodeApi } from '../node/node-api.ts';
 import type { ReplyBudget } from '../serving/memory/reply-budget.ts';
 import type { OperationCounts, Traffic } from '../serving/recent/traffic.ts';
 import type { Finding } from '../api/traffic-schemas.ts';
+import { twoPhaseReasons } from '../node/transactions/direct/choose-path.ts';
 
 /** Statistics of the process and its machine. */
 export interface ProcessStats {
@@ -330,6 +331,19 @@ const replicationMetrics: readonly Metric[] = [
     type: 'counter',
     help: 'Paxos rounds that failed because too few replicas replied with a promise in time.',
     read: (sources) => sumCounters(sources, 'agreement.claims-refused'),
+  },
+  {
+    name: 'mini_dynamo_transaction_paths_total',
+    type: 'counter',
+    help: 'Attempts to commit a transaction through this node: directly, or else by the reason for taking two phases.',
+    read: (sources) =>
+      ['direct', ...twoPhaseReasons].map((path) => [{ path }, sumCounters(sources, `commit-path.${path}`)]),
+  },
+  {
+    name: 'mini_dynamo_transaction_recoveries_total',
+    type: 'counter',
+    help: 'Direct commits of this node whose outcome it had to find out afterwards.',
+    read: (sources) => sumCounters(sources, 'direct.recoveries'),
   },
   {
     name: 'mini_dynamo_peer_certificate_expires_timestamp_seconds',

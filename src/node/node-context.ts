@@ -45,6 +45,8 @@ import type { InFlightWrites } from './floor/closed-timestamp.ts';
 export interface Consensus {
   /** See `TransactionLedgers.hasCommitted`. */
   hasCommitted(transaction: Dot): boolean;
+  /** See `DirectCommits.grant`. */
+  grantDirectCommits(peer: NodeId): boolean;
   /**
    * Completes a plain write through a consensus round, after replicas refused it with `AGREED` (rule W6). `earlierAttempt` is the write's original
    * version id; some replicas may already hold that version. Resolves to undefined if no replica holds the write and the key has joined a

@@ -141,7 +141,14 @@ export class DynamoNode implements NodeApi {
     }));
     this.#epochState = new EpochState(services, epochConfig);
     const isClusterNew = (): boolean => liveness.isClusterNew;
-    this.#pipeline = new RequestPipeline(options, { services, epochState, node: this, isClusterNew });
+    const getMaster = (): NodeId | undefined => this.master.getMaster();
+    this.#pipeline = new RequestPipeline(options, {
+      services,
+      epochState,
+      node: this,
+      isClusterNew,
+      getMaster,
+    });
     this.requests = this.#pipeline.requests;
     this.#pipeline.groups.applyConfig(config);
     services.regions.applyRecord(this.#membership.record);
@@ -160,6 +167,7 @@ export class DynamoNode implements NodeApi {
       master: this.master,
       statusOf: liveness.statusOf,
       store,
+      directCommits: this.#pipeline.directCommits,
       readinessIfUp: (isUp) => this.#statusReporter.readinessIfUp(isUp),
     });
     this.#heartbeatTask = new BackgroundTask({
@@ -180,6 +188,7 @@ export class DynamoNode implements NodeApi {
     this.#heartbeatTask.start();
     this.operator.start();
     this.#pipeline.groups.start();
+    this.#pipeline.directCommits.start();
   }
 
   /**
@@ -225,9 +234,12 @@ export class DynamoNode implements NodeApi {
     this.#pipeline.coordinator.stop();
     this.#epochState.handler.stop();
     const loops = [this.#heartbeatTask, this.operator, this.#pipeline.groups, this.master];
+    // A recovery may be waiting for a peer until the RPCs end.
+    const recoveryStopped = this.#pipeline.directCommits.stop();
     await Promise.all([...loops.map((loop) => loop.stop()), this.#epochState.stopLoops()]);
     this.#liveness.stop();
     this.#epochState.stopServing();
+    await recoveryStopped;
     regions.stop();
     await this.#options.transport.stop();
     await nodeClock.stop();

@@ -10,7 +10,7 @@ import { verifyRecord, type StoredRecord } from '../core/record/record.ts';
 import { currentReplicas, type PlacementTable } from '../core/ring/placement.ts';
 import { partitionOf, type Token } from '../core/ring/token.ts';
 import type { Observer } from '../ports/observer.ts';
-import { countsTowardQuorum, type MergePath, type Store } from '../storage/store.ts';
+import { countsTowardQuorum, type MergePath, type Store, type WholeRun } from '../storage/store.ts';
 import type { ArrivalOrigin } from './arrival-log.ts';
 import type { ClosedTimestamp } from './floor/closed-timestamp.ts';
 import type { NodeClock } from './peers/clock/node-clock.ts';
@@ -26,6 +26,8 @@ export interface Arrival {
   readonly path?: MergePath;
   /** How long the records were delayed in transit. */
   readonly waitedMs?: number;
+  /** Set for a direct commit, whose records are stored or refused together. */
+  readonly whole?: WholeRun;
 }
 
 interface LocalReplica {
@@ -186,7 +188,7 @@ export class RecordValidator {
    * Throws if this node may not act as a Paxos acceptor for the key. A node that has lost data may have lost a promise too. By the time it
    * is authoritative again, all requests from before the loss have finished or timed out.
    */
-  checkCanVote({ token }: StoredRecord, waitedMs = 0): void {
+  checkCanVote({ token }: Pick<StoredRecord, 'token'>, waitedMs = 0): void {
     const partition = partitionOf(token, this.#placement.partitions);
     const isAuthoritative = this.#isAuthoritative(partition);
     if (!canVote({ isAuthoritative, isPending: !isAuthoritative && this.isPendingReplica(partition) })) {

@@ -210,6 +210,14 @@ export const replicaLimits = {
   leaseRoundTrips: 8,
   /** How often a batch reruns updates that have discovered keys before it releases its leases. Other nodes wait meanwhile. */
   rerunsPerLease: 4,
+  /** A node that wants to commit directly asks for the missing grants this often. It yields them to any peer once it has been idle. */
+  grantRetryMs: 100,
+  grantIdleMs: 1_000,
+  /** How long transactions take two phases after the log was too slow for a direct commit. */
+  directCommitPauseMs: 1_000,
+  /** The backoff of a direct commit's recovery. Each try preempts the rounds of other nodes, but the keys wait for it while a peer is down. */
+  commitRecoveryMsMin: 5,
+  commitRecoveryMsMax: 250,
   /** A committed intent is resolved after one to two such periods, in which a busy client usually writes the key again. */
   intentDeferralMs: 10,
   /** The longest deferral while the key has an update in flight. That update will probably replace the intent, but may only read the key. */

@@ -6,6 +6,8 @@
  * acknowledged write in it, or if the node stores a hint for the key. If a record is not authoritative, the node still returns the record, but marks it so. If a fingerprint is not, it withholds
  * the fingerprint, and the coordinator then requests the
  * record.
+ *
+ * A read waits for this node's direct commits of its keys (storage/write/held-keys.ts). If one of them takes too long, the key is withheld.
  */
 
 import { copyShort } from '../core/bytes/bytes.ts';
@@ -14,7 +16,7 @@ import { keyView, type KeyBytes, type TokenKey } from '../core/record/key-bytes.
 import { replicaLimits } from './replica-limits.ts';
 import type { MaybePromise } from '../core/async/maybe-promise.ts';
 import type { StoredRecord } from '../core/record/record.ts';
-import { partitionOfHighBits } from '../core/ring/token.ts';
+import { partitionOfHighBits, type Token } from '../core/ring/token.ts';
 import { hasOnlyExpiryUpdates } from '../core/siblings/sibling-record.ts';
 import type { GetRequest, ReplicaRecords } from '../protocol/messages.ts';
 import type { Store } from '../storage/store.ts';
@@ -26,7 +28,10 @@ const noIndexes: ReadonlySet<number> = new Set();
 export const largeRecordBytes = 64 * 1024;
 
 export interface ReplicaReadsOptions {
-  readonly store: Pick<Store, 'get' | 'recordBytes' | 'fingerprints' | 'findHint' | 'evictionCutoffFor'>;
+  readonly store: Pick<
+    Store,
+    'get' | 'recordBytes' | 'fingerprints' | 'findHint' | 'evictionCutoffFor' | 'commits'
+  >;
   readonly partitionCount: number;
   readonly owns: (partition: number) => boolean;
   /** True if this node still has every write that it acknowledged in the partition. Called only for partitions that this node owns. */
@@ -47,6 +52,34 @@ export class ReplicaReads {
 
   /** Returns one result for each key, in order. Returns a `Promise` only if some key needs I/O. Never throws or rejects. */
   records(keys: readonly TokenKey[], readOptions?: ReadOptions): MaybePromise<ReplicaRecords> {
+    const isHolding = !this.#options.store.commits.heldKeys.isEmpty;
+    const waiting = isHolding ? this.#awaitHolds(keys.map(({ token }) => token)) : undefined;
+    if (waiting === undefined) return this.storedRecords(keys, readOptions);
+    return waiting.then(async (withheld) => {
+      const stored = await this.storedRecords(keys, readOptions);
+      const records = stored.records.map((record, index) => (withheld.has(index) ? undefined : record));
+      return { ...stored, records, nonAuthoritativeIndexes: withheld.union(stored.nonAuthoritativeIndexes) };
+    });
+  }
+
+  /** Undefined if no token is held. Otherwise resolves to the indexes of the tokens that are still held after the wait. */
+  #awaitHolds(tokens: readonly Token[]): Promise<ReadonlySet<number>> | undefined {
+    const { heldKeys } = this.#options.store.commits;
+    const holds = new Set(tokens.flatMap((token) => heldKeys.onReads(token) ?? []));
+    if (holds.size === 0) return undefined;
+    const isStillHeld = (token: Token): boolean =>
+      heldKeys.onReads(token)?.some((hold) => holds.has(hold)) === true;
+    return heldKeys
+      .whenReleased(holds)
+      .then((areReleased) =>
+        areReleased
+          ? noIndexes
+          : new Set(tokens.flatMap((token, index) => (isStillHeld(token) ? index : []))),
+      );
+  }
+
+  /** Like `records`, but does not wait for direct commits. It serves proposers, whose promises a held key refuses. */
+  storedRecords(keys: readonly TokenKey[], readOptions?: ReadOptions): MaybePromise<ReplicaRecords> {
     const { store } = this.#options;
     const result: RecordsBuilder = {
       records: new Array<undefined>(keys.length).fill(undefined),
@@ -92,6 +125,19 @@ export class ReplicaReads {
 
   /** The fingerprints for a list of tokens, each given as two 32-bit words. Never throws or rejects. */
   fingerprints(tokens: readonly number[]): MaybePromise<Fingerprints> {
+    const isHolding = !this.#options.store.commits.heldKeys.isEmpty;
+    const waiting = isHolding ? this.#awaitHolds(unpackTokens(tokens)) : undefined;
+    if (waiting === undefined) return this.#storedFingerprints(tokens);
+    return waiting.then(async (withheld) => {
+      const flags = Array.from({ length: tokens.length / tokenWords }, (_, index) => !withheld.has(index));
+      return maskNonAuthoritative(
+        await this.#storedFingerprints(tokens),
+        withheld.size === 0 ? undefined : flags,
+      );
+    });
+  }
+
+  #storedFingerprints(tokens: readonly number[]): MaybePromise<Fingerprints> {
     // Decide what this node is authoritative for before reading the store. Otherwise the node could become authoritative during the read, and vouch
     // for a result that it had read earlier.
     const authorityFlags = this.#authorityFlags(tokens);
@@ -179,7 +225,7 @@ async function resolveAfter(
  * Omits the records that don't fit in one reply. They are marked as non-authoritative, so that no peer takes them for absent, and their
  * sizes are reported if the peer has asked for that. If only one key was requested, its record is always sent.
  */
-function truncateToMessage(stored: ReplicaRecords, readOptions: ReadOptions | undefined): ReplicaRecords {
+export function truncateToMessage(stored: ReplicaRecords, readOptions?: ReadOptions): ReplicaRecords {
   if (stored.records.length === 1) return stored;
   let freeBytes: number = replicaLimits.batchedCallBytesMax;
   let omittedSizes: Map<number, number> | undefined;
@@ -196,6 +242,13 @@ function truncateToMessage(stored: ReplicaRecords, readOptions: ReadOptions | un
   return readOptions?.omitsLargeValues === true
     ? { records, nonAuthoritativeIndexes, omittedSizes }
     : { records, nonAuthoritativeIndexes };
+}
+
+function unpackTokens(words: readonly number[]): readonly Token[] {
+  const tokens: Token[] = [];
+  for (let position = 0; position < words.length; position += tokenWords)
+    tokens.push({ high: (words[position] ?? 0) >>> 0, low: (words[position + 1] ?? 0) >>> 0 });
+  return tokens;
 }
 
 /** Replaces each fingerprint that this node is not authoritative for with "unknown". */

@@ -10,13 +10,15 @@ import type { NodeConfig, NodeId } from '../core/config.ts';
 import type { Checksum } from '../core/bytes/crc32.ts';
 import { NackError } from '../core/record/nack-error.ts';
 import { compareDots, type Dot } from '../core/record/dot.ts';
-import { buildRun, type EntryRun } from '../core/record/entry-run.ts';
+import { buildRun, type EntryRun, type RunPage } from '../core/record/entry-run.ts';
 import type { GroupKeys } from '../core/groups/group-keys.ts';
 import { assert, errorCodeOf, errorMessageOf, StoreError, type ErrorCode } from '../core/errors.ts';
 import { parseTreeToken, type TreeName } from '../core/btree/tree-name.ts';
 import type { PlacementTable } from '../core/ring/placement.ts';
 import { verifyRecord, type StoredRecord } from '../core/record/record.ts';
 import { compareTokens, partitionOf, type Token } from '../core/ring/token.ts';
+import { compareTimes } from '../core/clock/hybrid-logical-clock.ts';
+import { decodeCommitEntry } from '../core/transactions/commit-entry.ts';
 import { isLedgerKey } from '../core/transactions/ledger.ts';
 import type { Observer } from '../ports/observer.ts';
 import type { PromiseReply, RefusedRecord } from '../protocol/messages.ts';
@@ -27,7 +29,7 @@ import type { TreeCompleteness } from './pages/tree-completeness.ts';
 import type { NodeClock } from './peers/clock/node-clock.ts';
 import { isQuorumVote, RecordValidator, type Arrival } from './record-validator.ts';
 import { replicaLimits } from './replica-limits.ts';
-import { ReplicaReads } from './replica-reads.ts';
+import { ReplicaReads, truncateToMessage } from './replica-reads.ts';
 import type { ClosedTimestamp } from './floor/closed-timestamp.ts';
 import { WritePause } from './backup/write-pause.ts';
 
@@ -122,6 +124,22 @@ export class Replica {
     return incomingRun.records.some(isLedgerKey) ? this.writePause.track(pendingPut) : pendingPut;
   }
 
+  /** Stores all versions of a peer's direct commit, or none (rule D4 in docs/internals/consensus.md). Never throws. */
+  commit(entry: StoredRecord, arrival: Arrival): Promise<RefusedRecord[]> {
+    try {
+      this.#validator.checkIntact(entry);
+      const { transaction, ballot, reads, run } = decodeCommitEntry(entry, this.#store.partitioner);
+      // Otherwise a read could spread one version, and a power cut then take the others.
+      if (!this.#store.syncsBeforeAck)
+        throw new StoreError('NOT_READY', 'this node does not fsync every write');
+      for (const { key } of reads) this.#validator.checkCanVote(key);
+      const path = compareTimes(transaction, ballot) === 0 ? 'change' : 'write';
+      return this.put(run, { ...arrival, path, whole: { reads } });
+    } catch (error) {
+      return Promise.resolve([this.#toRefusal(0, error)]);
+    }
+  }
+
   /** The wait counts as transit time, so that it is not mistaken for a lagging clock on the sender. */
   #putAfterPause(run: EntryRun, arrival: Arrival): Promise<RefusedRecord[]> {
     const repairBytes = arrival.path === 'read' ? run.end - run.start : 0;
@@ -151,6 +169,7 @@ export class Replica {
       this.#checksum(incomingRun.source, 0, incomingRun.start, incomingRun.end) === incomingRun.checksum;
     const run = isIntact ? incomingRun : this.#dropCorruptPages(incomingRun);
     const refusals = this.#validateAll(run.records, arrival, isIntact);
+    if (refusals.length > 0 && arrival.whole !== undefined) return Promise.resolve(refusals);
     // Neither this function nor `store` is async, because for a small RPC, allocating the `Promise` objects would cost more than processing
     // the records.
     return refusals.length === 0 ? this.store(run, arrival) : this.#storeAccepted(run, arrival, refusals);
@@ -231,11 +250,13 @@ export class Replica {
 
   /** Merges a run into the store. `hasTrees` is true if some of the records are trees and all their pages are available. */
   #merge(run: EntryRun, arrival: Arrival, hasTrees: boolean): Promise<RefusedRecord[]> {
-    const { origin, path } = arrival;
+    const { origin, path = 'handoff', whole } = arrival;
     const repairBytes = path === 'read' ? run.end - run.start : 0;
     this.#readRepairBytes += repairBytes;
     this.#inFlightCount++;
-    const pendingMerge = this.#store.mergeRun(run, path).then((outcomes) => {
+    const merging =
+      whole === undefined ? this.#store.mergeRun(run, path) : this.#store.mergeWhole(run, path, whole);
+    const pendingMerge = merging.then((outcomes) => {
       this.#readRepairBytes -= repairBytes;
       if (--this.#inFlightCount === 0) this.#onIdle();
       if (hasTrees) {
@@ -317,6 +338,10 @@ export class Replica {
         refusals.push(this.#toRefusal(index, error));
       }
     }
+    if (refusals.length > 0 && arrival.whole !== undefined) {
+      if (--this.#inFlightCount === 0) this.#onIdle();
+      return refusals;
+    }
     const pages = run.pages?.filter(
       ({ tree }) =>
         !run.records.some((record) => incompleteRecords.has(record) && isTreeOfRecord(tree, record)),
@@ -331,6 +356,11 @@ export class Replica {
     );
     this.#inFlightCount--;
     return [...refusals, ...remapIndexes(await pendingMerge, acceptedIndexes)];
+  }
+
+  /** Stores the missing pages of a version, from `pages` or from other nodes. Resolves to false if one is unavailable. */
+  fetchPages(record: StoredRecord, pages?: readonly RunPage[]): Promise<boolean> {
+    return this.#treeCompleteness.fill(record, pages);
   }
 
   /** True if this node holds this version or a later one, or if a cache has evicted the version. */
@@ -355,11 +385,10 @@ export class Replica {
   }
 
   /**
-   * Handles Paxos prepares (rule A1 in docs/internals/consensus.md). Once the promises are durable, replies with this node's current record
-   * of each key. A promise must survive any crash, so it is fsynced whatever the durability setting. Never throws.
+   * Promises ballots (rule A1 in docs/internals/consensus.md), and resolves to the refusals. A promise must survive any crash, so it is fsynced
+   * whatever the durability setting. Never throws.
    */
-  async prepare(run: EntryRun, arrival: Pick<Arrival, 'ageMsMax'>): Promise<PromiseReply> {
-    const { records } = run;
+  async promise({ records }: EntryRun, arrival: Pick<Arrival, 'ageMsMax'>): Promise<RefusedRecord[]> {
     const refusals = this.#validateAll(records, { ...arrival, origin: 0 }, false);
     const refusedIndexes = new Set(refusals.map(({ index }) => index));
     for (const [index, prepare] of records.entries()) {
@@ -377,17 +406,25 @@ export class Replica {
     const outcomes = await this.#store.prepare(prepares);
     if (--this.#inFlightCount === 0) this.#onIdle();
     const syncRefusals = this.#store.syncsBeforeAck ? [] : await this.#fsync(prepares, []);
-    const promisedIndexes: number[] = [];
     for (const [position, index] of acceptedIndexes.entries()) {
       const outcome = outcomes[position];
       if (outcome instanceof StoreError) refusals.push(this.#toRefusal(index, outcome));
       else if (syncRefusals.length > 0)
         refusals.push({ ...(syncRefusals[position] ?? syncRefusals[0]), index } as RefusedRecord);
-      else promisedIndexes.push(index);
     }
-    const reportedIndexes = promisedIndexes.filter((index) => this.#shouldReportRecord(records[index]));
-    const localRead = await this.reads.recordsForPeer(
-      reportedIndexes.flatMap((index) => records[index] ?? []),
+    return refusals;
+  }
+
+  /** Handles Paxos prepares. Once the promises are durable, replies with this node's current record of each key. Never throws. */
+  async prepare(run: EntryRun, arrival: Pick<Arrival, 'ageMsMax'>): Promise<PromiseReply> {
+    const { records } = run;
+    const refusals = await this.promise(run, arrival);
+    const refusedIndexes = new Set(refusals.map(({ index }) => index));
+    const reportedIndexes = [...records.keys()].filter(
+      (index) => !refusedIndexes.has(index) && this.#shouldReportRecord(records[index]),
+    );
+    const localRead = truncateToMessage(
+      await this.reads.storedRecords(reportedIndexes.flatMap((index) => records[index] ?? [])),
     );
     const replyRecords = new Array<StoredRecord | undefined>(records.length).fill(undefined);
     const nonAuthoritativeIndexes = new Set<number>();

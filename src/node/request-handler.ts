@@ -9,6 +9,7 @@
  */
 
 import type { NodeId } from '../core/config.ts';
+import type { Checksum } from '../core/bytes/crc32.ts';
 import { errorCodeOf, errorMessageOf } from '../core/errors.ts';
 import type { MaybePromise } from '../core/async/maybe-promise.ts';
 import type { Partitioner } from '../core/ring/partitioner.ts';
@@ -23,6 +24,10 @@ import type { NodeStatus, PutRequest, Reply, Request, PutReply } from '../protoc
 import type { ClusterRecordRequest } from '../protocol/cluster-record-messages.ts';
 import { largeReplyTail } from '../protocol/request-codec.ts';
 import { hasTrait, type KindWith } from '../protocol/request-traits.ts';
+import type { CommitRequest } from '../protocol/direct-commit-messages.ts';
+import type { Store } from '../storage/store.ts';
+import type { Consensus } from './node-context.ts';
+import { answerInquiry } from './transactions/direct/commit-inquiry.ts';
 import type { AntiEntropyRequests } from './repair/anti-entropy-requests.ts';
 import type { LeaseKeeper } from './consensus/lease-keeper.ts';
 import type { KeyWatch } from './pubsub/key-watch.ts';
@@ -50,6 +55,9 @@ interface RequestHandlerOptions {
   readonly transport: Transport;
   readonly partitioner: Partitioner;
   readonly replica: Replica;
+  readonly store: Store;
+  readonly checksum: Checksum;
+  readonly consensus: Pick<Consensus, 'grantDirectCommits'>;
   readonly rpc: RemoteCalls;
   readonly antiEntropy: Pick<AntiEntropyRequests, 'onPing' | 'handle'>;
   /** Serves requests from the nodes that advance the tombstone floors. */
@@ -228,6 +236,12 @@ export class RequestHandler {
         return this.#put(from, request, ageMs);
       case 'claim':
         return replica.prepare(request.run, { ageMsMax: request.timeoutMs + ageMs });
+      case 'ask-grant':
+        return { kind: 'grant', isGranted: this.#options.consensus.grantDirectCommits(from.id) };
+      case 'commit':
+        return this.#commit(from, request, ageMs);
+      case 'inquire':
+        return answerInquiry(this.#options, request.prepares, request.timeoutMs + ageMs);
       case 'take-lease':
         return leases.acquire(from.id, request).then((result) => ({ kind: 'lease', result }));
       case 'end-lease':
@@ -278,6 +292,21 @@ export class RequestHandler {
         // A kind that has no case, and is no `AntiEntropyRequest`, is a type error here.
         return antiEntropy.handle(from.id, request);
     }
+  }
+
+  /** The ballot may be older by the time that the coordinator has taken to prepare and to log it. */
+  #commit(from: PeerIdentity, { entry, timeoutMs }: CommitRequest, waitedMs: number): Promise<PutReply> {
+    const { replica } = this.#options;
+    const arrival = {
+      origin: replica.arrivals.encodeOrigin('write', from.id),
+      ageMsMax: 2 * timeoutMs + waitedMs,
+      waitedMs,
+    };
+    return replica.commit(entry, arrival).then(([refusal]) => ({
+      kind: 'stored',
+      count: 1,
+      refusals: refusal ? [{ ...refusal, index: 0 }] : [],
+    }));
   }
 
   #findRefusal({ epoch }: MessageHeader): Reply | undefined {

@@ -7,6 +7,7 @@
  * The layers outlive a change of the cluster record; `switchEpoch` gives them the components of the new epoch.
  */
 
+import type { NodeId } from '../core/config.ts';
 import { keyBytes } from '../core/record/key-bytes.ts';
 import { yieldToEventLoop } from '../ports/clock.ts';
 import { AtomicUpdates } from './consensus/atomic-updates.ts';
@@ -21,6 +22,7 @@ import { NotifyingRequests } from './pubsub/key-notifications.ts';
 import type { ClientRequests } from './requests/api/client-request.ts';
 import { ConfirmingRequests } from './requests/confirming-requests.ts';
 import { Coordinator } from './requests/coordinator/coordinator.ts';
+import type { DirectCommits } from './transactions/direct/direct-commits.ts';
 import type { NodeServices, EpochState } from './epoch-state.ts';
 
 interface RequestPipelineDependencies {
@@ -28,6 +30,7 @@ interface RequestPipelineDependencies {
   readonly epochState: () => EpochState;
   readonly node: NodeGroupsOptions['node'];
   readonly isClusterNew: () => boolean;
+  readonly getMaster: () => NodeId | undefined;
 }
 
 export class RequestPipeline {
@@ -36,11 +39,12 @@ export class RequestPipeline {
   readonly groups: NodeGroups;
   readonly coordinator: Coordinator;
   readonly countKeys: NodeApi['countKeys'];
+  readonly directCommits: DirectCommits;
   readonly #atomicUpdates: AtomicUpdates;
 
   constructor(
     options: NodeOptions,
-    { services, epochState, node, isClusterNew }: RequestPipelineDependencies,
+    { services, epochState, node, isClusterNew, getMaster }: RequestPipelineDependencies,
   ) {
     const { store, groupKeys, keyWatch, nodeClock } = services;
     const commonOptions = { nodeContext: epochState().nodeContext, actor: options.identity.actor };
@@ -50,7 +54,17 @@ export class RequestPipeline {
       groupRequests: () => this.groups.requests,
       writeListener: services.messages.keyNotifications,
     });
-    const updates = new AtomicUpdates({ ...commonOptions, coordinator, homes: store.homes, keyWatch });
+    const updates = new AtomicUpdates({
+      ...commonOptions,
+      coordinator,
+      homes: store.homes,
+      keyWatch,
+      store,
+      health: services.health,
+      getMaster,
+      isAuthoritative: () => epochState().authority.authorityGap === undefined,
+    });
+    this.directCommits = updates.directCommits;
     this.coordinator = coordinator;
     this.#atomicUpdates = updates;
     const records: RecordRequests & KeyIsolation & LocalWriters = {
@@ -124,6 +138,7 @@ export class RequestPipeline {
       replay: async (write, signal) =>
         (await pipeline().#atomicUpdates.replay(write, signal)) && (await pipeline().groups.replay(write)),
       hasCommitted: (dot) => pipeline().#atomicUpdates.hasCommitted(dot),
+      grantDirectCommits: (peer) => pipeline().#atomicUpdates.grantDirectCommits(peer),
       adopt: (...args) => pipeline().#atomicUpdates.adopt(...args),
       settle: (...args) => pipeline().#atomicUpdates.settle(...args),
     };

@@ -265,6 +265,9 @@ const requests: fc.Arbitrary<Request> = fc.oneof(
     keyHashes: fc.array(fc.nat(2 ** 32 - 1)),
   }),
   fc.record({ kind: fc.constant('end-lease' as const), id: fc.nat() }),
+  fc.record({ kind: fc.constant('ask-grant' as const), timeoutMs: timeouts }),
+  fc.record({ kind: fc.constant('commit' as const), timeoutMs: timeouts, entry: records }),
+  fc.record({ kind: fc.constant('inquire' as const), timeoutMs: timeouts, prepares: fc.array(records) }),
   fc.record({
     kind: fc.constant('raise-floors' as const),
     timeoutMs: timeouts,
@@ -380,6 +383,14 @@ const replies: fc.Arbitrary<Reply> = fc.oneof(
   stored,
   got,
   fc.record({ kind: fc.constant('lease' as const), result: fc.constantFrom(...leaseResults) }),
+  fc.record({ kind: fc.constant('grant' as const), isGranted: fc.boolean() }),
+  fc.record({
+    kind: fc.constant('traces' as const),
+    isFenced: fc.boolean(),
+    hasPromised: fc.boolean(),
+    mayLackTraces: fc.boolean(),
+    traces: fc.array(fc.record({ wallMs: wallTimes, counter: fc.nat(0xffff) })),
+  }),
   signedWords(fingerprintWords).map((words): Reply => ({
     kind: 'fingerprints',
     fingerprints: new Fingerprints(words),

@@ -47,6 +47,7 @@ import {
   subscriptionsRequestCodec,
 } from './pubsub-messages.ts';
 import { promiseCodec, prepareCodec, leaseReplyCodecs, leaseRequestCodecs } from './prepare-codec.ts';
+import { directCommitReplyCodecs, directCommitRequestCodecs } from './direct-commit-messages.ts';
 import { floorReplyCodecs, floorRequestCodecs } from './floor-messages.ts';
 import { forwardReplyCodecs, forwardRequestCodecs } from './forward-messages.ts';
 import { antiEntropyReplyCodecs, antiEntropyRequestCodecs } from './anti-entropy-messages.ts';
@@ -104,6 +105,7 @@ const requestCodecs = new CodecTable([
   defineCodec('ping', kinds.ping, encodePing, decodePing),
   prepareCodec,
   ...leaseRequestCodecs,
+  ...directCommitRequestCodecs,
   ...antiEntropyRequestCodecs,
   ...keyTraceRequestCodecs,
   ...floorRequestCodecs,
@@ -121,6 +123,7 @@ const replyCodecs = new CodecTable([
   defineCodec('refused', kinds.refused, encodeRefused, decodeRefused),
   promiseCodec,
   ...leaseReplyCodecs,
+  ...directCommitReplyCodecs,
   ...antiEntropyReplyCodecs,
   keyTraceReplyCodec,
   ...floorReplyCodecs,

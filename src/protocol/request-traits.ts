@@ -21,6 +21,9 @@ type Traits = readonly [
 const requestTraits = {
   put:                ['same-epoch', 'kept',    'foreground', 'any-region', 'joinable', 'tail'],
   claim:              ['same-epoch', 'expires', 'foreground', 'own-region', 'joinable', 'inline'],
+  commit:             ['same-epoch', 'kept',    'foreground', 'own-region', 'single',   'inline'],
+  inquire:            ['same-epoch', 'expires', 'background', 'own-region', 'single',   'inline'],
+  'ask-grant':        ['same-epoch', 'expires', 'background', 'own-region', 'single',   'inline'],
   get:                ['same-epoch', 'expires', 'short-read', 'own-region', 'joinable', 'inline'],
   'get-fingerprints': ['same-epoch', 'expires', 'short-read', 'own-region', 'joinable', 'inline'],
   'get-mixed':        ['same-epoch', 'expires', 'short-read', 'own-region', 'single',   'inline'],

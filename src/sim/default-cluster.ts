@@ -2,7 +2,8 @@
 
 import { defaultTiming, choosePartitionCount } from '../core/config.ts';
 import { crc32 } from '../core/bytes/crc32.ts';
-import { openLogStore, type LogStoreOptions } from '../storage/log-store.ts';
+import { openLogStore } from '../storage/log-store.ts';
+import type { LogStoreOptions } from '../storage/log-store-options.ts';
 import { storageLimits } from '../storage/storage-limits.ts';
 import type { World } from './kernel/world.ts';
 import type { SimNetwork } from './network/sim-network.ts';

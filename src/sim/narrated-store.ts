@@ -26,17 +26,22 @@ export function withNarration(node: NodeId, store: Store, { narrator, traceLog }
     const outcome = result.changed ? 'kept' : `superseded by ${describeVersion(result.stored)}`;
     report(key, `${describeVersion(version)} merged and durable: ${outcome}`, version);
   };
+  const reportRun = (
+    records: readonly StoredRecord[],
+    results: Awaited<ReturnType<Store['mergeRun']>>,
+  ): void => {
+    for (const [index, record] of records.entries()) {
+      const result = results[index];
+      if (result === undefined) continue;
+      if ('changed' in result) reportMerge(record, result);
+      else report(record.key, `${describeVersion(record.version)} ${result.code}`);
+    }
+  };
   return withOverrides(store, {
     merge: (record) => tap(store.merge(record), (result) => reportMerge(record, result)),
-    mergeRun: (run, path) =>
-      tap(store.mergeRun(run, path), (results) => {
-        for (const [index, record] of run.records.entries()) {
-          const result = results[index];
-          if (result === undefined) continue;
-          if ('changed' in result) reportMerge(record, result);
-          else report(record.key, `${describeVersion(record.version)} ${result.code}`);
-        }
-      }),
+    mergeRun: (run, path) => tap(store.mergeRun(run, path), (results) => reportRun(run.records, results)),
+    mergeWhole: (run, path, whole) =>
+      tap(store.mergeWhole(run, path, whole), (results) => reportRun(run.records, results)),
     prepare: (prepares) =>
       tap(store.prepare(prepares), (results) => {
         for (const [index, { key, version }] of prepares.entries()) {

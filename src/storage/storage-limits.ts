@@ -35,6 +35,8 @@ export const storageLimits = {
   commitDelayArrivalsMin: 3,
   commitDelayMs: 1,
   commitDelayWriteMsMin: 4,
+  /** How long a read waits for a key that a direct commit holds. A commit takes less time, even on a busy machine. */
+  heldKeyWaitMsMax: 200,
   /** The maximum number of small batches that may overtake a large batch in the log's write queue. */
   largeBatchOvertakesMax: 8,
   /** The maximum number of entries in one group commit. Adding them to the index blocks the event loop for a few milliseconds. */

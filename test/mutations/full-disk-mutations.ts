@@ -15,8 +15,8 @@ export const fullDiskMutations: readonly Mutation[] = [
     name: 'full-disk-keeps-room-for-deletes',
     guarantee: 'no value uses the space that a full disk reserves for deletes',
     file: 'src/storage/write/appender.ts',
-    find: 'if (reserve.isInUse && !spaceFreeingPolicy.freesSpace({ space, record, replacedEntry }))\n      throw diskFullError();',
-    replace: '',
+    find: '!spaceFreeingPolicy.freesSpace({ space, record, replacedEntry })',
+    replace: 'false',
     tests: ['src/storage/full-disk.test.ts'],
   },
   {

@@ -28,7 +28,7 @@ export const storageMutations: readonly Mutation[] = [
   {
     name: 'losing-merge-waits',
     guarantee: 'a merge that lost is answered only once the winning version is durable',
-    file: 'src/storage/write/appender.ts',
+    file: 'src/storage/write/unchanged-result.ts',
     find: 'this.#batch.whenSettled().then(',
     replace: 'Promise.resolve().then(',
     tests: ['src/storage/log/group-commit.test.ts'],
@@ -558,7 +558,7 @@ export const storageMutations: readonly Mutation[] = [
     name: 'short-entries-stay-behind-their-key',
     guarantee: 'a log entry does not overtake the queued entry that it replaces',
     file: 'src/storage/write/appender.ts',
-    find: "const ordering = mustFollowVersion || replacedEntry instanceof StagedEntry ? 'in-order' : 'may-overtake';",
+    find: "const ordering = isOrdered || replacedEntry instanceof StagedEntry ? 'in-order' : 'may-overtake';",
     replace: "const ordering = 'may-overtake';",
     tests: ['src/storage/log/group-commit.test.ts'],
   },

@@ -27,4 +27,6 @@ export const featureLevels = {
   keyCounts: 8,
   /** A delete of a missing key stores the field `modified`, and `WATCH` of a missing key observes its hash tag. */
   modifiedTimes: 8,
+  /** A transaction on three nodes commits without intents, and versions keep the field `lastDirectCommit`. */
+  directCommits: 8,
 } as const;

@@ -40,6 +40,8 @@ export interface AcceptorState {
    * True while the replica is recovering lost data in this partition. During that time, no proposer on this node builds on the local copy.
    */
   readonly isRebuilding?: boolean;
+  /** The ballot of this node's direct commit that holds the key. Another replica may have accepted it, so this one casts no vote (D3). */
+  readonly heldBy?: Dot | undefined;
 }
 
 export interface Nack {
@@ -66,7 +68,8 @@ export interface FastProposal {
  * Phase 1 (prepare): promises a ballot only if it is higher than the stored version and every other promise. A duplicate prepare succeeds.
  */
 export function checkPrepare(state: AcceptorState, ballot: Dot): Nack | undefined {
-  const { stored, promised } = state;
+  const { stored, promised, heldBy } = state;
+  if (heldBy !== undefined) return preemptedNack(heldBy);
   if (stored !== undefined && compareDots(ballot, stored.dot) <= 0) return preemptedNack(stored.dot);
   if (promised !== undefined && compareDots(ballot, promised) < 0) return preemptedNack(promised);
   return mayHavePromised(state, ballot) ? lostPromiseNack(state) : undefined;
@@ -74,6 +77,7 @@ export function checkPrepare(state: AcceptorState, ballot: Dot): Nack | undefine
 
 /** Phase 2 (accept): accepts a prepared ballot unless the replica has promised or stored a higher ballot. */
 export function checkAccept(state: AcceptorState, ballot: Dot): Nack | undefined {
+  if (state.heldBy !== undefined) return preemptedNack(state.heldBy);
   const version = { dot: ballot, isConsensus: true };
   if (isAboveStored(state, ballot) && mayHavePromised(state, ballot)) return lostPromiseNack(state);
   return nackIfBelowPromise(state, ballot) ?? nackIfBelowStored(state, version);
@@ -88,7 +92,8 @@ export function checkFastAccept(
   state: AcceptorState,
   { ballot, base, mayLeaveKeyAbsent = false }: FastProposal,
 ): Nack | undefined {
-  const { stored } = state;
+  const { stored, heldBy } = state;
+  if (heldBy !== undefined) return preemptedNack(heldBy);
   if (stored !== undefined && compareDots(ballot, stored.dot) === 0) return undefined;
   const promise = activePromise(state);
   const isForeignPromise =
@@ -102,7 +107,7 @@ export function checkFastAccept(
 
 /** Accepts a plain write, whether new or replayed from a hint, only if the replica holds neither a promise nor a consensus version. */
 export function checkPlainWrite(state: AcceptorState): Nack | undefined {
-  const promise = activePromise(state);
+  const promise = state.heldBy ?? activePromise(state);
   if (promise !== undefined) return { code: 'AGREED', dot: promise };
   return state.stored?.isConsensus === true ? { code: 'AGREED', dot: state.stored.dot } : undefined;
 }
@@ -117,8 +122,9 @@ export function checkPlainWrite(state: AcceptorState): Nack | undefined {
  * replica's vote, and the replica cannot vote until it has received these versions.
  */
 export function checkRepair(state: AcceptorState, version: BallotVersion): Nack | undefined {
-  const { stored, floorMs } = state;
+  const { stored, floorMs, heldBy } = state;
   const { dot, isConsensus } = version;
+  if (heldBy !== undefined) return preemptedNack(heldBy);
   if (!isAboveStored(state, dot) || state.isRebuilding === true) return nackIfBelowPromise(state, dot);
   if (!isConsensus && stored?.isConsensus === true && dot.wallMs > floorMs) {
     // For an intent, it is enough to promise the ballot just above the intent. The round that replaces the intent also resolves its
@@ -137,12 +143,18 @@ export function checkWriteBack(state: AcceptorState, version: BallotVersion): Na
 }
 
 /** Whether a proposer may promise a ballot to itself and take the fast path. `base` is the dot of the local version that it builds on. */
-export function canProposeFast({ stored, promised }: AcceptorState, base: Dot | undefined): boolean {
+export function canProposeFast({ stored, promised, heldBy }: AcceptorState, base: Dot | undefined): boolean {
+  if (heldBy !== undefined) return false;
   if (stored === undefined || base === undefined) return stored === base && promised === undefined;
   if (compareDots(stored.dot, base) !== 0) return false;
   return (
     promised === undefined || compareDots(promised, stored.dot) <= 0 || isRecoveryPromise(promised, stored)
   );
+}
+
+/** Whether a key that a direct commit only reads is as its coordinator saw it (D4). `base` is the dot of the version that was read. */
+export function confirmsRead(state: AcceptorState, base: Dot | undefined): boolean {
+  return state.cutoffMs === 0 && canProposeFast(state, base);
 }
 
 /** The state that decides whether a replica may vote in consensus on a partition. */

@@ -53,7 +53,7 @@ export function adoptLateWrite(
 ): { readonly dot: Dot; readonly history: History } | undefined {
   const { dot, takeover } = lateWrite;
   if (dot.wallMs <= floorMs || (base === undefined && dot.wallMs <= cutoffMs)) return undefined;
-  const { ancestors, isComplete, lastTransaction } = nextHistory(base);
+  const { ancestors, isComplete, lastTransaction, lastDirectCommit } = nextHistory(base);
   const written = originalWriteTime(dot);
   const valueWritten = base?.history?.valueWritten;
   const replacesAdoptedValue =
@@ -62,7 +62,14 @@ export function adoptLateWrite(
     const earlierAncestors = ancestors.filter((ancestor) => compareTimes(ancestor, dot) < 0);
     return {
       dot,
-      history: { ancestors: earlierAncestors, isComplete, isRewrite: false, written, lastTransaction },
+      history: {
+        ancestors: earlierAncestors,
+        isComplete,
+        isRewrite: false,
+        written,
+        lastTransaction,
+        lastDirectCommit,
+      },
     };
   }
   if (
@@ -81,6 +88,7 @@ export function adoptLateWrite(
     isRewrite: false,
     written: lastWriteTime(base),
     lastTransaction,
+    lastDirectCommit,
   };
   return { dot: { wallMs: base.wallMs, counter: base.counter, actor: base.actor }, history };
 }

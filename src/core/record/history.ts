@@ -145,6 +145,7 @@ export function nextHistory(
     lastTransaction: history?.lastTransaction,
     takeover: isRewrite ? history?.takeover : undefined,
     modified: isRewrite ? history?.modified : undefined,
+    lastDirectCommit: history?.lastDirectCommit,
   };
 }
 

@@ -183,6 +183,7 @@ test('a record with the largest fields fits into recordBytesMax', () => {
         lastTransaction: some.dot,
         takeover: { ...some.dot, nodeSum: 1 },
         modified: some.dot,
+        lastDirectCommit: some.dot,
       },
       isTree: true,
     },

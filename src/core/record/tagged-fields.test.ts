@@ -7,12 +7,19 @@ import { readTaggedFields, taggedBytes, writeTaggedFields } from './tagged-field
 const time = fc.record({ wallMs: fc.maxSafeNat().map((each) => each % 2 ** 48), counter: fc.nat(0xffff) });
 const takeover = fc.tuple(time, fc.nat(0xffff_ffff)).map(([at, nodeSum]) => ({ ...at, nodeSum }));
 const anyFields = fc.record(
-  { written: time, valueWritten: time, lastTransaction: time, takeover, modified: time },
+  {
+    written: time,
+    valueWritten: time,
+    lastTransaction: time,
+    takeover,
+    modified: time,
+    lastDirectCommit: time,
+  },
   { requiredKeys: [] },
 );
 
 test('fields are read back as they were written, whatever unknown fields lie before them', async () => {
-  const unknown = fc.tuple(fc.integer({ min: 6, max: 255 }), fc.uint8Array({ maxLength: 30 }));
+  const unknown = fc.tuple(fc.integer({ min: 7, max: 255 }), fc.uint8Array({ maxLength: 30 }));
   await fc.assert(
     fc.property(anyFields, fc.array(unknown, { maxLength: 3 }), (fields, others) => {
       const before = others.flatMap(([tag, content]) => [tag, 0, content.length, ...content]);

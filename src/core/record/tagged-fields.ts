@@ -11,6 +11,7 @@
  *   3    lastTransaction  the same
  *   4    takeover         the same · u32 CRC-32 of a node id; from level 6
  *   5    modified         like tag 1; from level 8
+ *   6    lastDirectCommit like tag 1; from level 8
  *   128  stub             four bytes that preserve the version's checksum (expired-stub.ts); from level 6, also in non-consensus versions
  *
  * A reader skips tags that it doesn't know, so a later release can add a field that earlier releases may ignore. A field that is not safe
@@ -38,7 +39,12 @@ export interface TaggedFields {
   readonly takeover?: Takeover | undefined;
   /** The time of the last write that had an effect. Set if only missing keys have been deleted since then; see `lastModifiedTime`. */
   readonly modified?: HlcTime | undefined;
+  /** The ballot of the last direct commit from which the version descends (D6 in docs/internals/consensus.md), or `unknownDirectCommit`. */
+  readonly lastDirectCommit?: HlcTime | undefined;
 }
+
+/** Marks the successors of an unreadable version, which may have been a direct commit's. */
+export const unknownDirectCommit: HlcTime = { wallMs: 0, counter: 0 };
 
 /** The writes of the adopting region that are later than this time win over the adopted value (docs/internals/consensus.md). */
 export interface Takeover extends HlcTime {
@@ -53,7 +59,14 @@ export interface PlainWriteTimes {
 }
 
 /** The field names in tag order, starting at tag 1. */
-const fieldNames = ['written', 'valueWritten', 'lastTransaction', 'takeover', 'modified'] as const;
+const fieldNames = [
+  'written',
+  'valueWritten',
+  'lastTransaction',
+  'takeover',
+  'modified',
+  'lastDirectCommit',
+] as const;
 /** The size of a field's tag and length. */
 export const taggedHeaderBytes = 3;
 /** The tag that marks a stub. */
@@ -70,12 +83,14 @@ export function taggedBytes({
   lastTransaction,
   takeover,
   modified,
+  lastDirectCommit,
 }: TaggedFields): number {
   const count =
     Number(written !== undefined) +
     Number(valueWritten !== undefined) +
     Number(lastTransaction !== undefined) +
-    Number(modified !== undefined);
+    Number(modified !== undefined) +
+    Number(lastDirectCommit !== undefined);
   const takeoverBytes = takeover === undefined ? 0 : taggedHeaderBytes + contentBytes('takeover');
   return count * (taggedHeaderBytes + timeBytes) + takeoverBytes;
 }

@@ -297,20 +297,25 @@ export class AcceptBatch {
     if (this.#unresponsiveReplicas.length === 0) return endWrite();
     const chosenIndexes = [...this.#isStoredLocally.keys()].filter((index) => this.#tallies.isMet(index));
     if (chosenIndexes.length === 0) return endWrite();
+    const records = chosenIndexes.flatMap((index) => proposals[index]?.record ?? []);
     void Promise.all(
-      this.#unresponsiveReplicas.map((replicaId) => this.#storeHints(replicaId, chosenIndexes)),
+      this.#unresponsiveReplicas.map((replicaId) => storeConsensusHints(nodeContext, replicaId, records)),
     ).then(endWrite);
   }
+}
 
-  async #storeHints(replicaId: NodeId, indexes: readonly number[]): Promise<void> {
-    const { config, replica, isUp, hintAdmission, clock } = this.#options.nodeContext;
-    if (config.hintedHandoff === false) return;
-    const nowMs = clock.monotonicNow();
-    const admittedIndexes = indexes.filter(() => !isUp(replicaId) || hintAdmission.admit(replicaId, nowMs));
-    if (admittedIndexes.length === 0) return;
-    const origin = replica.arrivals.encodeOrigin(this.#options.path, config.id);
-    await replica.store(this.#encodeSubset(admittedIndexes), { hintFor: replicaId, origin });
-  }
+/** Stores chosen versions as hints for a replica that has not replied. */
+export async function storeConsensusHints(
+  { config, replica, isUp, hintAdmission, clock, checksum }: NodeContext,
+  replicaId: NodeId,
+  records: readonly StoredRecord[],
+): Promise<void> {
+  if (config.hintedHandoff === false) return;
+  const nowMs = clock.monotonicNow();
+  const admitted = records.filter(() => !isUp(replicaId) || hintAdmission.admit(replicaId, nowMs));
+  if (admitted.length === 0) return;
+  const origin = replica.arrivals.encodeOrigin('write', config.id);
+  await replica.store(buildRun(admitted, checksum), { hintFor: replicaId, origin });
 }
 
 function toIndexSet(refusals: readonly RefusedRecord[]): ReadonlySet<number> | undefined {

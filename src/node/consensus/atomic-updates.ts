@@ -46,6 +46,7 @@ import { countJointly, type ReplicaSet } from '../../core/ring/quorum.ts';
 import type { ReadOutcome, WriteOutcome } from '../requests/api/request-outcomes.ts';
 import type { KeyWatch } from '../pubsub/key-watch.ts';
 import { DeferredIntents } from '../transactions/deferred-intents.ts';
+import { DirectCommits, type DirectCommitsOptions } from '../transactions/direct/direct-commits.ts';
 import { LedgerPool } from '../transactions/ledger-pool.ts';
 import { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
 import { KeyQueues } from './key-queues.ts';
@@ -62,7 +63,7 @@ import {
   type UpdatePurpose,
   type UpdateOptions,
 } from './pending-update.ts';
-import type { RoundOptions } from './round-types.ts';
+import type { RoundDependencies } from './round.ts';
 import { UpdateAdmission } from './update-admission.ts';
 import { BatchRounds } from './batch-rounds.ts';
 import { isUpdatedElsewhere, YieldingUpdates } from './yielding-updates.ts';
@@ -74,6 +75,7 @@ const backlogRecordShareMin = 0.25;
 const none: readonly never[] = [];
 
 export class AtomicUpdates implements Consensus {
+  readonly directCommits: DirectCommits;
   readonly #coordinator: Coordinator;
   readonly #homes: Pick<HomeRegions, 'getHome'>;
   #phases: PaxosPhases;
@@ -92,13 +94,15 @@ export class AtomicUpdates implements Consensus {
   /** The reads that Paxos rounds have requested in this event-loop tick. They are sent as one batch. */
   readonly #pendingReads: ReadRequest[] = [];
 
-  constructor(options: {
-    readonly nodeContext: NodeContext;
-    readonly coordinator: Coordinator;
-    readonly homes: Pick<HomeRegions, 'getHome'>;
-    readonly actor: string;
-    readonly keyWatch: Pick<KeyWatch, 'isPolled'>;
-  }) {
+  constructor(
+    options: {
+      readonly nodeContext: NodeContext;
+      readonly coordinator: Coordinator;
+      readonly homes: Pick<HomeRegions, 'getHome'>;
+      readonly actor: string;
+      readonly keyWatch: Pick<KeyWatch, 'isPolled'>;
+    } & Pick<DirectCommitsOptions, 'store' | 'health' | 'getMaster' | 'isAuthoritative'>,
+  ) {
     const { nodeContext, coordinator, homes, actor } = options;
     this.#coordinator = coordinator;
     this.#homes = homes;
@@ -118,13 +122,20 @@ export class AtomicUpdates implements Consensus {
     });
     this.#leases = new KeyLeases(() => this.#nodeContext, this.#replicaSetOf);
     this.#yieldingUpdates = new YieldingUpdates(() => this.#nodeContext);
-    const roundOptions: RoundOptions = {
+    this.directCommits = new DirectCommits({
+      ...options,
+      phases: () => this.#phases,
+      replicaSetOf: this.#replicaSetOf,
+      leases: this.#leases,
+    });
+    const roundOptions: RoundDependencies = {
       phases: () => this.#phases,
       replicaSetOf: this.#replicaSetOf,
       ledgerPool: new LedgerPool({ nodeContext: () => this.#nodeContext, replicaSetOf: this.#replicaSetOf }),
       describeReplicas: this.#updateContext.describeReplicas,
       actor,
       ledgers: this.#ledgers,
+      directCommits: this.directCommits,
       deferredIntents: new DeferredIntents({
         clock: nodeContext.clock,
         isUrgent: (key) =>
@@ -147,6 +158,7 @@ export class AtomicUpdates implements Consensus {
   /** Switches to a new placement. Updates in flight run their next round on the new replicas. */
   switchEpoch(nodeContext: NodeContext): void {
     this.#phases = this.#createPhases(nodeContext);
+    this.directCommits.switchEpoch();
   }
 
   #createPhases(nodeContext: NodeContext): PaxosPhases {
@@ -159,6 +171,10 @@ export class AtomicUpdates implements Consensus {
 
   hasCommitted(transaction: Dot): boolean {
     return this.#ledgers.hasCommitted(transaction);
+  }
+
+  grantDirectCommits(peer: NodeId): boolean {
+    return this.directCommits.grant(peer);
   }
 
   /** See `NodeApi.isContended`. */
@@ -400,7 +416,11 @@ export class AtomicUpdates implements Consensus {
       void Promise.resolve().then(() => this.#coordinator.flushAfter(send));
     return new Promise((resolve) =>
       this.#pendingReads.push(
-        createRead(this.#nodeContext.partitioner, { key, ...majorityRead(config).options }, resolve),
+        createRead(
+          this.#nodeContext.partitioner,
+          { key, ...majorityRead(config).options, needsMoment: true },
+          resolve,
+        ),
       ),
     );
   }

@@ -10,7 +10,8 @@ import { murmur3 } from '../../core/ring/partitioner.ts';
 import { BatchRounds } from './batch-rounds.ts';
 import { KeyQueues, type Batch } from './key-queues.ts';
 import { PendingUpdate, type UpdateContext } from './pending-update.ts';
-import type { RoundOptions, RoundResult } from './round-types.ts';
+import type { RoundDependencies } from './round.ts';
+import type { RoundResult } from './round-types.ts';
 import { Round } from './round.ts';
 
 interface ContendedQueues {
@@ -29,7 +30,7 @@ function createContendedQueues({ mock }: TestContext): ContendedQueues {
       nodeContext: { clock, nodeClock: { hasPeerReading: true }, hasPeerOfEarlierRelease: () => false },
     }),
     leases: { isContended: () => true, markContended: () => undefined, acquire, release: () => undefined },
-  } as unknown as RoundOptions;
+  } as unknown as RoundDependencies;
   const batches: Batch<PendingUpdate>[] = [];
   const queues = new KeyQueues<PendingUpdate>(clock, (batch) => {
     batches.push(batch);

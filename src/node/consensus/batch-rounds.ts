@@ -9,17 +9,19 @@ import type { Batch } from './key-queues.ts';
 import type { Lease } from './key-leases.ts';
 import { collectRecordKeys, enterPhase, type NamedKey, type PendingUpdate } from './pending-update.ts';
 import { extraRoundMs } from './quorum-sizes.ts';
-import { Round } from './round.ts';
+import { Round, type RoundDependencies } from './round.ts';
 import type { RoundResult, RoundOptions } from './round-types.ts';
 import { refuseIfUpdatedElsewhere, refuseYielding, yields } from './yielding-updates.ts';
 
 /** The number of consecutive failures before backoff starts. Until then, waiting for the lease provides enough delay. */
 const failuresBeforeBackoff = 2;
+/** See `#skipsLeases`. */
+const failuresBeforeLease = 3;
 
 /** Runs rounds until the batch succeeds or fails, then releases the batch. Updates that are still pending return to their queues. */
 export class BatchRounds {
   readonly #batch: Batch<PendingUpdate>;
-  readonly #options: RoundOptions;
+  readonly #options: RoundDependencies;
   readonly #recordKeys: readonly NamedKey[];
   #leases: readonly Lease[] | undefined;
   /** The monotonic time until which the lease may be used for further rounds; 0 if it may not. */
@@ -27,7 +29,7 @@ export class BatchRounds {
   #rerunCount = 0;
   #endedRoundCount = 0;
 
-  constructor(batch: Batch<PendingUpdate>, options: RoundOptions) {
+  constructor(batch: Batch<PendingUpdate>, options: RoundDependencies) {
     this.#batch = batch;
     this.#options = options;
     this.#recordKeys = collectRecordKeys(batch.pending);
@@ -43,9 +45,27 @@ export class BatchRounds {
         : refuseIfUpdatedElsewhere(pending, this.#options.phases().nodeContext)
     )
       return this.#finish();
-    if (isContended && !pending.some(mayBeChosen)) void this.#startWithLeases();
+    if (isContended && !pending.some((update) => this.#skipsLeases(update))) void this.#startWithLeases();
     else this.#startRound();
   }
+
+  /**
+   * An update that may be chosen does not wait, unless it keeps failing while a replica is silent. Its prepares may then be preempting the
+   * recovery of a direct commit, which it needs itself.
+   */
+  #skipsLeases(update: PendingUpdate): boolean {
+    if (!mayBeChosen(update)) return false;
+    const { replicaSetOf } = this.#options;
+    return (
+      update.failureCount < failuresBeforeLease ||
+      update.records.every(({ token }) => replicaSetOf(token).replicaIds.every(this.#isAnswering))
+    );
+  }
+
+  readonly #isAnswering = (id: NodeId): boolean => {
+    const { config, isUp, silentMs } = this.#options.phases().nodeContext;
+    return id === config.id || (isUp(id) && silentMs(id) < replicaLimits.keyLeaseMsMax);
+  };
 
   async #startWithLeases(): Promise<void> {
     await this.#acquireLeases();
@@ -183,16 +203,13 @@ export class BatchRounds {
 
   async #acquireLeases(): Promise<void> {
     const [batch, keys] = [this.#batch, this.#recordKeys];
-    const { leases, phases } = this.#options;
+    const { leases } = this.#options;
     enterPhase(batch.pending, 'contention');
     batch.onLeaseWait();
     this.#leases = await leases.acquire(keys, (cause) =>
       cause === 'extended' ? batch.onSlow() : this.#onRivalTurn(),
     );
-    const { config, isUp, silentMs } = phases().nodeContext;
-    const isAnswering = (id: NodeId): boolean =>
-      id === config.id || (isUp(id) && silentMs(id) < replicaLimits.keyLeaseMsMax);
-    batch.onLeasesHeld(() => this.#hasQuorum(keys, isAnswering));
+    batch.onLeasesHeld(() => this.#hasQuorum(keys, this.#isAnswering));
     if (batch.isMultiRecord && keys.some((key) => leases.hasWaitedFor(key))) this.#onRivalTurn();
   }
 

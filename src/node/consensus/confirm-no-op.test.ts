@@ -8,7 +8,8 @@ import type { NodeContext } from '../node-context.ts';
 import { confirmNoOp } from './confirm-no-op.ts';
 import type { RoundProposal } from './decide.ts';
 
-/** A digit is the version of one record. The update writes if it sees version 9, and `x` is a read without a quorum. */
+/** A digit is the version of one record. The update writes if it sees version 9, and `x` is a read without a quorum. A letter
+ * before a digit is the moment of that read. */
 const cases: readonly (readonly [
   title: string,
   local: string,
@@ -18,6 +19,8 @@ const cases: readonly (readonly [
   ['one current record takes one read', '1', '1', '1'],
   ['one stale record is read again after the update has seen it', '1', '2 2', '2'],
   ['several current records take two passes', '11', '11 11', '11'],
+  ['one pass is enough if it finds all records at one moment', '11', 'a1a1', '11'],
+  ['reads of different moments take two passes', '11', 'a1b1 11', '11'],
   ['a first pass that agrees with the local copies may be torn', '12', '12 22 22', '22'],
   ['stale copies are replaced by what two passes agree on', '11', '12 22 22', '22'],
   ['records that keep changing need a round', '11', '22 33 44', undefined],
@@ -38,7 +41,7 @@ function createVersion(digit: string): StoredRecord {
 
 for (const [title, local, passes, answeredFrom] of cases) {
   test(title, async () => {
-    const reads = passes.replaceAll(' ', '').split('');
+    const reads = [...passes.matchAll(/([ab])?([\dx])/g)];
     let answer: unknown;
     const update = { isMultiRecord: true, settle: ({ result }: { result: unknown }) => (answer = result) };
     const propose = (
@@ -56,14 +59,15 @@ for (const [title, local, passes, answeredFrom] of cases) {
       nodeContext,
       decide: (_updates, bases) => propose(bases),
       read: () => {
-        const [digit, quorum] = [
+        const [[, letter, digit = ''], quorum] = [
           reads.shift() ?? assert.fail('too many reads'),
           { answered: 2, required: 2 },
         ];
         if (digit === 'x')
           return Promise.resolve({ kind: 'unavailable', code: 'QUORUM_NOT_MET', message: '', ...quorum });
         const record = createVersion(digit);
-        return Promise.resolve({ kind: 'found', record, version: record.version, ...quorum });
+        const moment = letter === undefined ? undefined : Symbol.for(letter);
+        return Promise.resolve({ kind: 'found', record, version: record.version, moment, ...quorum });
       },
     });
     assert.deepEqual(

@@ -2,7 +2,7 @@
  * Completes updates that change nothing by majority reads, instead of rewriting their records (P3 in docs/internals/consensus.md).
  *
  * The updates were applied to this node's copies, which may be stale or not yet chosen. One record is confirmed by a read that returns the
- * same version (P5). Several records need two consecutive passes that agree (T7).
+ * same version (P5). Several records need two consecutive passes that agree (T7), unless one pass has found them all at one moment (T8).
  */
 
 import type { MaybePromise } from '../../core/async/maybe-promise.ts';
@@ -33,11 +33,13 @@ export async function confirmNoOp(
   let proposal = localProposal;
   for (let pass = 1; pass <= passesMax; pass++) {
     const bases = proposal.roundRecords.map(({ roundRecord }) => roundRecord);
-    const chosen = await readPass(bases, options);
+    const moments = new Set<symbol | undefined>();
+    const chosen = await readPass(bases, options, moments);
     // A read outlives a change of the cluster record. The keys may then be stored in other records, such as those of a new key group.
     if (chosen === undefined || options.nodeContext.rpc.isStopped) break;
     if (chosen.every((base, index) => base === bases[index])) {
-      if (bases.length === 1 || pass > 1) return settle(proposal, bases);
+      const isOneMoment = moments.size === 1 && !moments.has(undefined);
+      if (bases.length === 1 || pass > 1 || isOneMoment) return settle(proposal, bases);
     } else if (pass < passesMax) {
       // Another pass follows even for one record, because requests that arrived during the read may join an update function.
       const next = await options.decide(
@@ -52,15 +54,20 @@ export async function confirmNoOp(
   return 'needs prepare';
 }
 
-/** Reads the chosen version of each record. A base that is still current is returned as it is. Resolves to undefined without a quorum. */
+/**
+ * Reads the chosen version of each record, and adds the moment of each read to `moments`. A base that is still current is returned as it is.
+ * Resolves to undefined without a quorum.
+ */
 async function readPass(
   bases: readonly Base[],
   { read, nodeContext }: ConfirmOptions,
+  moments: Set<symbol | undefined>,
 ): Promise<readonly Base[] | undefined> {
   const { clock, checksum } = nodeContext;
   const readOne = async (base: Base): Promise<Base | undefined> => {
     const outcome = await read(base.key);
     if (outcome.kind === 'unavailable') return undefined;
+    moments.add(outcome.moment);
     const { newest } = base.prepareResult;
     const chosen = outcome.record && toSingleValueRecord(outcome.record, clock.wallNow(), checksum);
     const isSame =

@@ -55,6 +55,7 @@ export interface DecidedRecord {
   readonly roundRecord: RoundRecord;
   /** Whether the record differs from its base, ignoring the dot. */
   readonly isChanged: boolean;
+  /** The next version. A transaction needs none of a record that it only reads, so this may then be the base. */
   readonly record: StoredRecord;
   /** The new pages of the record's B+tree. */
   readonly newPages: readonly RunPage[];
@@ -71,8 +72,10 @@ export interface DecidedUpdate {
 export interface RoundProposal {
   readonly updates: readonly DecidedUpdate[];
   readonly roundRecords: readonly DecidedRecord[];
-  /** Whether the round is a transaction: it uses several records and changes at least one. A transaction needs a two-phase commit. */
+  /** Whether the round is a transaction: it uses several records and changes at least one. */
   readonly isTransaction: boolean;
+  /** Whether the transaction's new versions name it as their `lastDirectCommit`. That is harmless if it takes two phases after all. */
+  readonly isTagged: boolean;
 }
 
 export interface DecideContext extends PreviewSources {
@@ -91,6 +94,7 @@ export interface DecideContext extends PreviewSources {
   /** The size of the accept quorum, which is reported to clients. */
   readonly required: number;
   readonly isContended: (key: NamedKey) => boolean;
+  readonly mayCommitDirectly: () => boolean;
   readonly stallDetector: Pick<StallDetector, 'dropIfAbandoned'>;
   readonly admitGrowth: RoundOptions['admitGrowth'];
   /** `onSlow` is called repeatedly while a slow update function runs, to extend the timeouts of waiting updates. */
@@ -115,7 +119,7 @@ const ballotShareMax = 0.25;
 /** A value that was acknowledged may exceed this node's `valueBytesMax`: the setting was higher then, or is higher in another region. */
 const storedValueLimits = { valueBytesMax: storageLimits.valueBytesCeiling };
 
-const emptyProposal: RoundProposal = { updates: [], roundRecords: [], isTransaction: false };
+const emptyProposal: RoundProposal = { updates: [], roundRecords: [], isTransaction: false, isTagged: false };
 
 function storesAcknowledgedValue({ purpose }: PendingUpdate): boolean {
   return purpose === 'settle';
@@ -503,12 +507,21 @@ function buildProposal(
     if (isUsed && isChanged) changedCount++;
   }
   const isTransaction = usedCount > 1 && changedCount > 0;
+  const isTagged = isTransaction && context.mayCommitDirectly();
+  const tags = isTransaction
+    ? { lastTransaction: changedCount > 1 ? dot : undefined, lastDirectCommit: isTagged ? dot : undefined }
+    : undefined;
   let roundRecords: DecidedRecord[] = [];
   let changedBytes = 0;
   for (const roundRecord of context.roundRecords) {
     const state = states.get(roundRecord.key);
     if (!state.isUsed) continue;
     const { isChanged } = state;
+    const base = roundRecord.prepareResult.newest;
+    if (isTransaction && !isChanged && base !== undefined) {
+      roundRecords = append(roundRecords, { roundRecord, isChanged, record: base, newPages: [] });
+      continue;
+    }
     state.isContended = context.isContended(roundRecord.key);
     // In a transaction, a changed value keeps the dot of its update. Every other version gets the round's ballot as its dot.
     const recordDot = (isTransaction && isChanged && state.dot) || dot;
@@ -517,13 +530,17 @@ function buildProposal(
     const keepsDot =
       isTransaction || (!isChanged && roundRecord.prepareResult.newest?.history?.isRewrite !== true);
     if (!keepsDot && state.dot !== undefined && state.dot !== dot) replaceDot(updates, state.dot, dot);
-    const transactionDot = isChanged && changedCount > 1 ? dot : undefined;
-    const { record, pages: newPages } = state.encode(roundRecord.key, recordDot, nodeContext, transactionDot);
+    const { record, pages: newPages } = state.encode(
+      roundRecord.key,
+      recordDot,
+      nodeContext,
+      isChanged ? tags : undefined,
+    );
     if (isTransaction && isChanged) changedBytes += record.length;
     if (changedBytes > nodeContext.config.valueBytesMax) checkChangedBytes(changedBytes, updates, context);
     roundRecords = append(roundRecords, { roundRecord, isChanged, record, newPages });
   }
-  return { updates, roundRecords, isTransaction };
+  return { updates, roundRecords, isTransaction, isTagged };
 }
 
 /** Throws as soon as `validateSize` is sure to refuse a transaction. Keys can share one value after a `COPY`, but each record copies it. */
@@ -643,6 +660,7 @@ export function assertProposal({ roundRecords, isTransaction }: RoundProposal, b
   );
   for (const { roundRecord, record } of roundRecords) {
     const base = roundRecord.prepareResult.newest;
+    if (record === base) continue;
     assert(
       record.isConsensus && base?.isIntent !== true,
       'a proposal must be a consensus version, and its base must not be an intent',

@@ -11,6 +11,7 @@ import type { MaybePromise } from '../../core/async/maybe-promise.ts';
 import { limits } from '../../core/limits.ts';
 import { encodeRecord, readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
 import { hasSiblings } from '../../core/siblings/sibling-record.ts';
+import type { Clock } from '../../ports/clock.ts';
 import type { ReplicaRecords } from '../../protocol/messages.ts';
 import type { NodeContext } from '../node-context.ts';
 import { canUseFastPath } from './accept-batch.ts';
@@ -48,6 +49,26 @@ export function chooseMode(
   return mode;
 }
 
+/**
+ * Waits for a local disk write, and resolves to false if the write is slow or fails. The round then falls back to a prepare phase, in which
+ * the other replicas can form a quorum without this node.
+ */
+export function awaitLocalWrite(
+  clock: Clock,
+  write: Promise<boolean | void>,
+  recordCount: number,
+): Promise<boolean> {
+  return new Promise((resolve) => {
+    const cancel = clock.startTimer(localDiskTimeoutMs + extraRoundMs(recordCount), () => resolve(false));
+    void write
+      .then(
+        (isStored) => resolve(isStored !== false),
+        () => resolve(false),
+      )
+      .finally(cancel);
+  });
+}
+
 /** The local steps of one round that has no prepare phase. */
 export class FastPath {
   readonly #options: RoundOptions;
@@ -70,7 +91,7 @@ export class FastPath {
    * siblings, or is an intent that can't be resolved locally.
    */
   readBases(keys: readonly NamedKey[]): MaybePromise<readonly RoundRecord[] | undefined> {
-    const localRead = this.#nodeContext.replica.reads.records(keys);
+    const localRead = this.#nodeContext.replica.reads.storedRecords(keys);
     if (localRead instanceof Promise) return localRead.then((records) => this.#toBases(keys, records));
     return this.#toBases(keys, localRead);
   }
@@ -114,24 +135,6 @@ export class FastPath {
     return !readsAsDeleted(record, nowMs) || record.wallMs > nowMs - config.timing.floorLagMs / 2;
   }
 
-  /**
-   * Waits for a local disk write, and resolves to false if the write is slow or fails. The round then falls back to a prepare phase, in
-   * which the other replicas can form a quorum without this node.
-   */
-  awaitLocalWrite(write: Promise<boolean | void>, recordCount = 0): Promise<boolean> {
-    return new Promise((resolve) => {
-      const cancel = this.#nodeContext.clock.startTimer(localDiskTimeoutMs + extraRoundMs(recordCount), () =>
-        resolve(false),
-      );
-      void write
-        .then(
-          (isStored) => resolve(isStored !== false),
-          () => resolve(false),
-        )
-        .finally(cancel);
-    });
-  }
-
   /** Returns the local copy as the base of a record that joins a running round, if the fast path can be used for that record (J1). */
   readJoiningBase(key: NamedKey, { dot }: Ballot): RoundRecord | undefined {
     const { phases, replicaSetOf, leases } = this.#options;
@@ -141,7 +144,7 @@ export class FastPath {
     if (!canUseFastPath(phases(), replicaSetOf(key.token))) return undefined;
     // A prepared round has not raised the bound of F5. If the bound is too low now, it will be high enough for a later round.
     nodeClock.reserve(true)?.catch(() => undefined);
-    const localRead = replica.reads.records([key], { omitsLargeValues: true });
+    const localRead = replica.reads.storedRecords([key], { omitsLargeValues: true });
     if (localRead instanceof Promise || !nodeClock.canPromise(dot)) return undefined;
     const [base] = this.#toBases([key], localRead) ?? [];
     // An absent key of a cache needs a prepare phase (C3).
@@ -177,7 +180,8 @@ export class FastPath {
     const persisted = replica.promises.prepare(
       keys.map(({ source: key, token }) => encodeRecord({ key, dot }, checksum, token)),
     );
-    return this.awaitLocalWrite(
+    return awaitLocalWrite(
+      this.#nodeContext.clock,
       persisted.then((results) => !results.some((result) => 'code' in result)),
       keys.length,
     );

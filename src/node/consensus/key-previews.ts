@@ -64,7 +64,7 @@ export class KeyPreviews {
     if (key.keyLength === 0 || key.keyLength > limits.keyBytesMax) return undefined;
     const { replica } = this.#sources.nodeContext;
     const localRead = replica.owns(key.token)
-      ? replica.reads.records([key], { omitsLargeValues: true })
+      ? replica.reads.storedRecords([key], { omitsLargeValues: true })
       : undefined;
     if (localRead === undefined || localRead instanceof Promise || localRead.nonAuthoritativeIndexes.has(0)) {
       (this.#keysToFetch ??= []).push(key);

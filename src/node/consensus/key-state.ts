@@ -29,7 +29,7 @@ import { keyView, type TokenKey } from '../../core/record/key-bytes.ts';
 import type { Checksum } from '../../core/bytes/crc32.ts';
 import { encodeRecord, readsAsDeleted, type StoredRecord } from '../../core/record/record.ts';
 import type { VersionFields } from '../../core/record/record-fields.ts';
-import type { Takeover } from '../../core/record/tagged-fields.ts';
+import { unknownDirectCommit, type TaggedFields, type Takeover } from '../../core/record/tagged-fields.ts';
 import type { Token } from '../../core/ring/token.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import {
@@ -42,6 +42,8 @@ import type { TreePages } from '../pages/tree-pages.ts';
 import type { PrepareResult } from './paxos-phases.ts';
 
 type VersionContent = Pick<VersionFields, 'value' | 'contentType' | 'expiresAtMs' | 'tombstone' | 'isTree'>;
+
+type TransactionTags = Pick<TaggedFields, 'lastTransaction' | 'lastDirectCommit'>;
 
 type TreePage = NewPage & Pick<RunPage, 'tree'>;
 
@@ -218,15 +220,12 @@ export class KeyState {
     this.#lastPut = { value, trees, contentType, expiresAtMs, dot };
   }
 
-  /**
-   * Encodes the next version as a record, and returns it with its new pages. If a transaction changes several keys, pass its ballot as
-   * `transaction`.
-   */
+  /** Encodes the next version as a record, and returns it with its new pages. It inherits the tags that `tags` leaves undefined. */
   encode(
     key: TokenKey,
     dot: Dot,
     format: RecordFormat,
-    transaction?: HlcTime,
+    tags?: TransactionTags,
   ): { readonly record: StoredRecord; readonly pages: readonly RunPage[] } {
     const { content, pages } = this.buildContent(key.token, dot);
     const ancestorCountMax = content.isTree === true ? extendedAncestorsMax : ancestorsMax;
@@ -234,9 +233,12 @@ export class KeyState {
     const historyLimit = allowsLongHistory ? { dot, isContended: this.isContended } : ancestorCountMax;
     const keepsModifiedTime =
       this.#isChanged && !this.#isModified && format.placement.level >= featureLevels.modifiedTimes;
+    const hasLostTag =
+      this.prepareResult.isUnreadable === true && format.placement.level >= featureLevels.directCommits;
+    const newTags = hasLostTag ? { ...tags, lastDirectCommit: unknownDirectCommit } : tags;
     const history = keepsModifiedTime
-      ? { ...this.#buildHistory(historyLimit, transaction), modified: this.#lastModifiedTime }
-      : (this.#copyHistory(historyLimit, transaction) ?? this.#buildHistory(historyLimit, transaction));
+      ? { ...this.#buildHistory(historyLimit, newTags), modified: this.#lastModifiedTime }
+      : (this.#copyHistory(historyLimit, newTags) ?? this.#buildHistory(historyLimit, newTags));
     const { value = noBytes, contentType = '', expiresAtMs = 0, tombstone = false, isTree = false } = content;
     const fields = { key: keyView(key), dot, history, value, contentType, expiresAtMs, tombstone, isTree };
     const record = encodeRecord(fields, format.checksum, key.token);
@@ -250,27 +252,23 @@ export class KeyState {
   }
 
   /** The shortcut for an update that sets no tagged field. */
-  #copyHistory(historyLimit: number | Proposal, transactionTime: HlcTime | undefined): History | undefined {
+  #copyHistory(historyLimit: number | Proposal, tags: TransactionTags | undefined): History | undefined {
     const isUntagged =
-      this.#isChanged && (this.#originalWriteTime ?? this.#valueWriteTime ?? transactionTime) === undefined;
+      this.#isChanged && (this.#originalWriteTime ?? this.#valueWriteTime ?? tags) === undefined;
     return isUntagged && this.#base !== undefined ? copyNextHistory(this.#base, historyLimit) : undefined;
   }
 
-  #buildHistory(historyLimit: number | Proposal, transactionTime: HlcTime | undefined): History {
+  #buildHistory(historyLimit: number | Proposal, tags: TransactionTags | undefined): History {
     const base = this.prepareResult.isUnreadable === true ? 'unreadable' : this.#base;
-    const history = nextHistory(base, !this.#isChanged, historyLimit);
+    const inherited = nextHistory(base, !this.#isChanged, historyLimit);
+    const { lastTransaction = inherited.lastTransaction, lastDirectCommit = inherited.lastDirectCommit } =
+      tags ?? inherited;
+    const history = tags === undefined ? inherited : { ...inherited, lastTransaction, lastDirectCommit };
     // A round that leaves an absent key unchanged still stores a tombstone. That tombstone must not count as a client's delete (C3).
     if (!this.#isChanged) return base === undefined ? { ...history, written: this.#lastWriteTime } : history;
     const [writeTime, valueWriteTime] = [this.#originalWriteTime, this.#valueWriteTime];
-    if (writeTime === undefined && valueWriteTime === undefined && transactionTime === undefined)
-      return history;
-    return {
-      ...history,
-      written: writeTime,
-      valueWritten: valueWriteTime,
-      lastTransaction: transactionTime ?? history.lastTransaction,
-      takeover: this.#takeover,
-    };
+    if (writeTime === undefined && valueWriteTime === undefined) return history;
+    return { ...history, written: writeTime, valueWritten: valueWriteTime, takeover: this.#takeover };
   }
 
   /**

@@ -357,7 +357,7 @@ export class PaxosPhases {
     };
     const keys = [prepare.record];
     if (replicaId === config.id) {
-      void Promise.resolve(replica.reads.records(keys)).then(onRecords);
+      void Promise.resolve(replica.reads.storedRecords(keys)).then(onRecords);
       return;
     }
     rpc.call([replicaId], { kind: 'get', timeoutMs, keys }, timeoutMs, (_, result) => {

@@ -31,6 +31,7 @@ import { KeyQueues } from './key-queues.ts';
 import { KeyLeases } from './key-leases.ts';
 import type { PrepareResult, PaxosPhases, AcceptRequest } from './paxos-phases.ts';
 import { PendingUpdate, type UpdateOptions } from './pending-update.ts';
+import type { RoundDependencies } from './round.ts';
 import type { RoundOptions } from './round-types.ts';
 import { BatchRounds } from './batch-rounds.ts';
 import { LeaseKeeper } from './lease-keeper.ts';
@@ -90,7 +91,7 @@ class ScriptedReplicas {
       hasPeerOfEarlierRelease: () => false,
       replica: {
         reads: {
-          records: () => {
+          storedRecords: () => {
             this.fastPathTries++;
             return { records: [undefined], nonAuthoritativeIndexes: new Set([0]) };
           },
@@ -117,12 +118,13 @@ class ScriptedReplicas {
       },
     } as unknown as PaxosPhases;
     const holders = jointReplicaSet(replicaIds);
-    const options: RoundOptions = {
+    const options: RoundDependencies = {
       phases: () => rounds,
       replicaSetOf: () => holders,
       describeReplicas: replicasOf,
       actor: 'n1.a',
       ledgers: {} as TransactionLedgers,
+      directCommits: { hasGrants: false, canCommit: () => false, commit: () => Promise.resolve('unsent') },
       deferredIntents: { onChosen: () => undefined } as unknown as RoundOptions['deferredIntents'],
       ledgerPool: {} as RoundOptions['ledgerPool'],
       leases: new KeyLeases(

@@ -9,7 +9,7 @@
  *    succeeds.
  *
  * The commit point is always a single write. For one record, it is that record's accept. For a transaction, it is the write of its
- * transaction record (transactions/commit.ts).
+ * transaction record (transactions/commit.ts), unless it commits directly (transactions/direct).
  *
  * A batch that changes nothing rewrites the current values under its ballot (P3). If every rewrite is chosen, the values form a consistent
  * snapshot. On the fast path, majority reads confirm such a batch instead (confirm-no-op.ts).
@@ -26,7 +26,8 @@ import type { Span } from '../../ports/tracing.ts';
 import type { NodeContext } from '../node-context.ts';
 import { replicaLimits } from '../replica-limits.ts';
 import { createClockAheadRefusal, siblingsRefusal, toRefusal } from '../requests/api/write-validation.ts';
-import { commitTransaction } from '../transactions/commit.ts';
+import { commitTransaction, countCommitted, endUncommitted } from '../transactions/commit.ts';
+import type { DirectCommits } from '../transactions/direct/direct-commits.ts';
 import { validateKeyCount } from '../transactions/transaction-limits.ts';
 import { confirmNoOp } from './confirm-no-op.ts';
 import {
@@ -42,7 +43,7 @@ import {
   type DecideResult,
 } from './decide.ts';
 import type { RoundRecord } from './key-states.ts';
-import { chooseMode, FastPath } from './fast-path.ts';
+import { awaitLocalWrite, chooseMode, FastPath } from './fast-path.ts';
 import { JoinedRecords } from './joined-records.ts';
 import type { Batch } from './key-queues.ts';
 import { createUnreadableError } from './key-state.ts';
@@ -53,13 +54,17 @@ import { collectRecordKeys, enterPhase, type NamedKey, type PendingUpdate } from
 import type { Ballot, RoundOptions, RoundResult } from './round-types.ts';
 import { isOwnNode, refuseIfUpdatedElsewhere, yields } from './yielding-updates.ts';
 
+export interface RoundDependencies extends RoundOptions {
+  readonly directCommits: Pick<DirectCommits, 'hasGrants' | 'canCommit' | 'commit'>;
+}
+
 const fullDisksRefusal = {
   code: 'DISK_FULL',
   message: 'too few replicas have disk space for the transaction. Add disk space, or delete keys',
 } as const;
 
 export class Round {
-  readonly #options: RoundOptions;
+  readonly #options: RoundDependencies;
   readonly #batch: Batch<PendingUpdate>;
   readonly #onLastWrite: (() => void) | undefined;
   readonly #phases: PaxosPhases;
@@ -71,7 +76,7 @@ export class Round {
   #areDisksFull = false;
 
   /** `onLastWrite` is called if the batch needs its records no longer, although its transaction has yet to commit. */
-  constructor(options: RoundOptions, batch: Batch<PendingUpdate>, onLastWrite?: () => void) {
+  constructor(options: RoundDependencies, batch: Batch<PendingUpdate>, onLastWrite?: () => void) {
     this.#options = options;
     this.#onLastWrite = onLastWrite;
     this.#batch = batch;
@@ -109,7 +114,7 @@ export class Round {
     if (fastPath !== undefined && copies === undefined) return 'needs prepare';
     const reservation = nodeContext.nodeClock.reserve(mode === 'fast');
     if (reservation !== undefined && mode === 'fast') {
-      if ((await fastPath?.awaitLocalWrite(reservation, keys.length)) === false) return 'needs prepare';
+      if (!(await awaitLocalWrite(nodeContext.clock, reservation, keys.length))) return 'needs prepare';
     } else if (reservation !== undefined) {
       this.#options.stallDetector.watchSave(reservation);
       await reservation;
@@ -142,6 +147,8 @@ export class Round {
     assertProposal(proposal, ballot.dot);
 
     // 3. Send accepts (P2).
+    if (proposal.isTransaction && this.#options.directCommits.canCommit(proposal, ballot))
+      return await this.#commitDirectly(proposal, ballot);
     if (!pagesFitInAccepts(proposal, nodeContext.config.valueBytesMax))
       proposal = await this.#presendPages(proposal);
     const unprepared = this.#filterUnprepared(proposal.roundRecords, ballot);
@@ -370,7 +377,7 @@ export class Round {
   #decide(
     updates: readonly PendingUpdate[],
     roundRecords: readonly RoundRecord[],
-    { dot }: Ballot,
+    { dot, mode }: Ballot,
     { joined, renewBallot }: Pick<DecideContext, 'joined' | 'renewBallot'> = {},
   ): MaybePromise<DecideResult> {
     const required = this.#phases.quorums.accept;
@@ -383,6 +390,7 @@ export class Round {
       renewBallot,
       required,
       isContended,
+      mayCommitDirectly: () => mode === 'fast' && this.#options.directCommits.hasGrants,
       batch: this.#batch,
       read: this.#options.read,
       stallDetector: this.#options.stallDetector,
@@ -422,6 +430,21 @@ export class Round {
       return { ...decided, newPages: await this.#phases.presendPages(decided.newPages, replicaSet) };
     });
     return { ...proposal, roundRecords: await Promise.all(roundRecords) };
+  }
+
+  async #commitDirectly(proposal: RoundProposal, ballot: Ballot): Promise<RoundResult> {
+    const { directCommits, deferredIntents, leases } = this.#options;
+    const result = await directCommits.commit(proposal, ballot.dot, () => this.#isBallotValid(ballot));
+    if (result === 'unsent') return 'needs prepare';
+    if (result !== 'committed') {
+      for (const { roundRecord } of proposal.roundRecords) leases.markContended(roundRecord.key);
+      endUncommitted(proposal, result);
+      return 'failed';
+    }
+    for (const { roundRecord, isChanged } of proposal.roundRecords)
+      if (isChanged) deferredIntents.onChosen(roundRecord.key, ballot.dot);
+    countCommitted(proposal, this.#nodeContext.observer);
+    return this.#settleUpdates(proposal, ballot);
   }
 
   async #commit(proposal: RoundProposal, ballot: Ballot): Promise<RoundResult> {

@@ -10,11 +10,13 @@ import type { KeyTrace, KeyTracer } from './key-trace.ts';
 import type { OperatorApi } from '../node-api.ts';
 import type { CoordinatedBackup } from '../backup/write-pause.ts';
 import { SafeToStopCheck, type SafeToStopOptions, type SafeToStopStatus } from './safe-to-stop.ts';
+import type { DirectCommits } from '../transactions/direct/direct-commits.ts';
 import { repair } from '../repair/manual-repair.ts';
 import { ScrubLoop, type ScrubStatus } from '../repair/scrub-loop.ts';
 
 export interface NodeOperatorOptions extends Pick<SafeToStopOptions, 'store' | 'readinessIfUp'> {
   readonly store: Store;
+  readonly directCommits: Pick<DirectCommits, 'runPaused'>;
   readonly master: Pick<MasterApi, 'limpingMembers'>;
   readonly statusOf: SafeToStopOptions['statusOf'];
   /** Returns the current instances of the components that are recreated whenever the placement changes. */
@@ -92,7 +94,7 @@ export class NodeOperator implements OperatorApi, CoordinatedBackup {
   }
 
   backup(...args: Parameters<Store['backup']>): Promise<void> {
-    return this.#options.store.backup(...args);
+    return this.#options.directCommits.runPaused(() => this.#options.store.backup(...args));
   }
 
   async pauseWrites(durationMsMax: number): Promise<() => boolean> {

@@ -73,6 +73,7 @@ export class MerkleResponder {
    * Serves a request. Throws `NOT_OWNER` for a partition that this node does not own; may also throw `LIMIT_EXCEEDED` or a storage error.
    */
   async handle(request: MerkleRequest): Promise<AntiEntropyReply> {
+    if (!this.#store.commits.heldKeys.isEmpty) await this.#awaitDirectCommits();
     switch (request.kind) {
       case 'partition-sums':
         return await this.#partitionHashes(request);
@@ -124,6 +125,14 @@ export class MerkleResponder {
     }
   }
 
+  /** Whoever trusted a listing without a commit's versions could keep a part of the transaction (rule D9 in docs/internals/consensus.md). */
+  async #awaitDirectCommits(): Promise<void> {
+    if (await this.#store.commits.heldKeys.whenReleased()) return;
+    throw new StoreError('NOT_READY', `${this.#selfId} is waiting for the outcome of a transaction`, {
+      retryable: true,
+    });
+  }
+
   /**
    * Lists up to `limit` tokens in `ranges` for which this node holds a version other than a tombstone. Expired values are included. Stops
    * early if there are many tombstones: `next` is then the first token that was not examined. `filter` restricts the list to matching keys.
@@ -133,6 +142,7 @@ export class MerkleResponder {
     limit: number,
     filter?: KeyFilter,
   ): Promise<{ readonly tokens: readonly Token[]; readonly next: Token | undefined }> {
+    if (!this.#store.commits.heldKeys.isEmpty) await this.#awaitDirectCommits();
     const tokens: Token[] = [];
     /** Adds the tokens of a page to `tokens`. Returns the first token that does not fit within `limit`, if any. */
     const collect = ({ versions }: VersionPage): Token | undefined => {

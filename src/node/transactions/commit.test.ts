@@ -26,7 +26,7 @@ test('if its ballot lapses between two batches of intents, a transaction withdra
     isValid: () => events.length === 0,
   } as unknown as CommitOptions;
   assert.equal(
-    await commitTransaction({ updates: [], roundRecords, isTransaction: true }, options),
+    await commitTransaction({ updates: [], roundRecords, isTransaction: true, isTagged: false }, options),
     'failed',
   );
   assert.deepEqual(events, [`accept ${intentsPerBatch}`, 'withdraw 3', 'abort', 'release']);

@@ -72,11 +72,7 @@ export async function commitTransaction(
 
   // 2. Commit (T2).
   options.onIntentsChosen();
-  const dots = new Map(
-    roundRecords.map(({ roundRecord, record }) => [roundRecord.key.name, record.version.dot]),
-  );
-  for (const { update, writtenKeys } of updates)
-    update.uncommittedDots = [...new Set(writtenKeys.map(({ name }) => dots.get(name) ?? dot))];
+  markUncommitted(proposal, dot);
   // The client's request may have a longer timeout than the ledger update, so give the commit the extra time.
   const commitDeadlineMs = clock.monotonicNow() + config.timing.requestTimeoutMs;
   const isCommitted = await ledgers.commit({
@@ -89,23 +85,39 @@ export async function commitTransaction(
     ),
   });
   if (isCommitted === true) {
-    const transactionCount = updates.filter(({ update }) => update.isMultiRecord).length;
-    observer.count('steps.done', transactionCount);
-    if (transactionCount > 1) observer.count('steps.shared', transactionCount);
+    countCommitted(proposal, observer);
     const namedKeys = roundRecords.map(({ roundRecord }) => roundRecord.key);
     void ledgers
       .rollForward(transaction, () => options.deferredIntents.replace(namedKeys, dot))
       .then(release);
     return 'committed';
   }
-  for (const { update } of updates) {
-    // If the commit's outcome is unknown, updates that wrote something fail. A client's retry can then learn the outcome from the
-    // records' versions. Read-only updates run again.
-    if (isCommitted === undefined && update.uncommittedDots.length > 0) update.fail(commitUnconfirmedRefusal);
-    update.uncommittedDots = [];
-  }
+  endUncommitted(proposal, isCommitted === undefined ? 'unknown' : 'aborted');
   release();
   return 'failed';
+}
+
+/** From now on, a timeout reports the versions that each update may have written, so that a client's retry can look for them (P4). */
+export function markUncommitted({ updates, roundRecords }: RoundProposal, ballot: Dot): void {
+  const dots = new Map(
+    roundRecords.map(({ roundRecord, record }) => [roundRecord.key.name, record.version.dot]),
+  );
+  for (const { update, writtenKeys } of updates)
+    update.uncommittedDots = [...new Set(writtenKeys.map(({ name }) => dots.get(name) ?? ballot))];
+}
+
+/** If the commit's outcome is unknown, the updates that wrote something fail. All others may run again. */
+export function endUncommitted({ updates }: RoundProposal, outcome: 'aborted' | 'unknown'): void {
+  for (const { update } of updates) {
+    if (outcome === 'unknown' && update.uncommittedDots.length > 0) update.fail(commitUnconfirmedRefusal);
+    update.uncommittedDots = [];
+  }
+}
+
+export function countCommitted({ updates }: RoundProposal, observer: NodeContext['observer']): void {
+  const transactionCount = updates.filter(({ update }) => update.isMultiRecord).length;
+  observer.count('steps.done', transactionCount);
+  if (transactionCount > 1) observer.count('steps.shared', transactionCount);
 }
 
 /** Resolves to whether all intents are chosen. Sends one batch per event-loop tick, so that other requests are served in between. */

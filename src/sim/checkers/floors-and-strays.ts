@@ -9,6 +9,7 @@ import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-cloc
 import type { NodeConfig, NodeId } from '../../core/config.ts';
 import { noFloorMs } from '../../core/floor/tombstone-floor.ts';
 import { packTokens } from '../../core/record/fingerprint.ts';
+import type { EntryRun } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf, type Token } from '../../core/ring/token.ts';
 import type { MergePath, Store } from '../../storage/store.ts';
@@ -73,16 +74,26 @@ export class FloorChecker {
         } else replica.authoritativePartitions.delete(partition);
         store.setAuthoritative(partition, isAuthoritative);
       },
-      mergeRun: (run, path = 'handoff') => {
-        const rules = run.records.map((record) => findRuleAgainst(replica, record, path));
-        return tap(store.mergeRun(run, path), (results) => {
-          for (const [index, record] of run.records.entries()) {
-            const result = results[index];
-            if (result !== undefined && 'changed' in result && result.changed)
-              this.#onStored(replica, record, rules[index]);
-          }
-        });
-      },
+      mergeRun: (run, path = 'handoff') =>
+        this.#watchMerge(replica, run, path, () => store.mergeRun(run, path)),
+      mergeWhole: (run, path, whole) =>
+        this.#watchMerge(replica, run, path, () => store.mergeWhole(run, path, whole)),
+    });
+  }
+
+  #watchMerge(
+    replica: WatchedReplica,
+    { records }: EntryRun,
+    path: MergePath,
+    merge: () => ReturnType<Store['mergeRun']>,
+  ): ReturnType<Store['mergeRun']> {
+    const rules = records.map((record) => findRuleAgainst(replica, record, path));
+    return tap(merge(), (results) => {
+      for (const [index, record] of records.entries()) {
+        const result = results[index];
+        if (result !== undefined && 'changed' in result && result.changed)
+          this.#onStored(replica, record, rules[index]);
+      }
     });
   }
 

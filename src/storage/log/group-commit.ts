@@ -124,15 +124,28 @@ export class GroupCommit<Entry = unknown, Rows = unknown> {
     const copier = new RunCopier(firstBatch, run, { bytesMax: this.#segmentCapacity, nextBatch });
     select(copier);
     copier.flush();
-    const { batch } = copier;
-    if (batch.count > 0) {
-      this.#onAppended(batch, startBytes);
-    } else {
-      // No entry was selected, so discard the empty batch.
-      this.#queue.pop();
-      this.#bufferPool.release(batch.buffer);
-    }
+    this.#endRun(copier.batch, startBytes);
     return true;
+  }
+
+  /**
+   * Like `appendRun`, but all entries share one batch, even if it exceeds a segment, and no later entry overtakes it. `select` may append
+   * further entries to that batch.
+   */
+  appendWhole(run: EntryRun, select: (copier: RunCopier<Entry, Rows>) => void): void {
+    this.#checkCapacity(run.end - run.start);
+    const batch = this.#batchFor(run.end - run.start, 'in-order');
+    const startBytes = batch.bytes;
+    batch.overtakenCount = Infinity;
+    select(new RunCopier(batch, run, { bytesMax: Infinity, nextBatch: () => batch }));
+    this.#endRun(batch, startBytes);
+  }
+
+  #endRun(batch: Batch<Entry, Rows>, startBytes: number): void {
+    if (batch.count > 0) return this.#onAppended(batch, startBytes);
+    // No entry was selected, so discard the empty batch.
+    this.#queue.pop();
+    this.#bufferPool.release(batch.buffer);
   }
 
   /** Throws `OVERLOADED` if adding `bytes` to the queue would exceed `queueBytesMax`. */

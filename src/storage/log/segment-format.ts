@@ -27,8 +27,8 @@
  *   record payload   an encoded record (core/record/record.ts)
  *   drop payload     u16 key length, key, u48 wall milliseconds, u16 counter, u8 actor length, actor
  *
- * The key space name is empty for the records that this node stores as a replica. It is `.claims` for Paxos promises, the name of the tree
- * for B+tree pages, and the id of the target node for hints.
+ * The key space name is empty for the records that this node stores as a replica. It is `.claims` for Paxos promises, `.commits` for
+ * direct commits, the name of the tree for B+tree pages, and the id of the target node for hints.
  *
  * The batch mark is random so that recovery, when it searches for the next valid batch, cannot mistake bytes inside a client's value for a
  * batch. Sequence numbers count entries, so a gap between two batches or segments shows how many acknowledged entries are missing.

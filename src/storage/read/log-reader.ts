@@ -203,6 +203,10 @@ export class LogReader {
     return await this.#readRange(this.#index.storedPromises, limit, range);
   }
 
+  async readPendingCommits(range: TokenRange): Promise<readonly StoredRecord[]> {
+    return await this.#readRange(this.#index.pendingCommits, Infinity, range);
+  }
+
   /** Finds the first `limit` entries of a key space in a token range. */
   #locationsIn(
     space: KeySpace,

@@ -11,6 +11,7 @@ import {
   checkRepair,
   checkWriteBack,
   canProposeFast,
+  confirmsRead,
   type AcceptorState,
   type StoredVersion,
   type Nack,
@@ -18,20 +19,23 @@ import {
 import { modeOf, type KeyModeSettings } from '../../core/consensus/key-mode.ts';
 import { StoreError } from '../../core/errors.ts';
 import { NackError } from '../../core/record/nack-error.ts';
-import { compareDots, type Dot } from '../../core/record/dot.ts';
+import { compareDots, noDot, type Dot } from '../../core/record/dot.ts';
 import { getBase } from '../../core/record/history.ts';
 import type { TokenKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf, type Token } from '../../core/ring/token.ts';
+import type { ReadVersion } from '../../core/transactions/commit-entry.ts';
 import type { TombstoneFloors } from '../floor/tombstone-floors.ts';
 import type { KeySpace, LogIndex } from '../index/log-index.ts';
 import type { PartitionIndex } from '../index/partition-index.ts';
 import type { MergePath } from '../store.ts';
+import type { HeldKeys } from './held-keys.ts';
 import { InMemoryPromises } from './in-memory-promises.ts';
 
 export interface AcceptorRulesOptions extends KeyModeSettings {
   readonly index: LogIndex;
   readonly floors: TombstoneFloors;
+  readonly heldKeys: HeldKeys;
   readonly isStaged: (space: KeySpace, key: TokenKey) => boolean;
   /** Returns the newest version of a key, whether durable or staged. */
   readonly newestVersion: (space: KeySpace, key: TokenKey) => StoredVersion | undefined;
@@ -51,7 +55,20 @@ export class AcceptorRules {
   /** Throws `CLAIMED` or `HOME_AWAY` if this acceptor cannot promise the ballot of `prepare`. */
   checkPrepare(prepare: StoredRecord): void {
     if (!modeOf(this.#options, prepare).isHomeRegion) throw notHomeRegionError();
-    this.#throwIfNack(prepare, checkPrepare(this.#acceptorState(prepare), prepare));
+    const state = this.#acceptorState(prepare);
+    const holds = this.#options.heldKeys.onVotes(prepare.token);
+    const isRecovery = holds?.some(
+      ({ recoveryBallot }) => compareDots(recoveryBallot ?? noDot, prepare) === 0,
+    );
+    this.#throwIfNack(
+      prepare,
+      checkPrepare(isRecovery === true ? { ...state, heldBy: undefined } : state, prepare),
+    );
+  }
+
+  /** Throws `CLAIMED` unless a version that a direct commit has read is current. */
+  checkRead({ key, dot }: ReadVersion): void {
+    if (!confirmsRead(this.#acceptorState(key), dot)) throw new NackError('CLAIMED', dot ?? noDot);
   }
 
   /**
@@ -116,6 +133,7 @@ export class AcceptorRules {
       isRebuilding,
       floorMs: floors.partitionFloor(partition),
       cutoffMs: index.cutoffs.cutoffFor(key),
+      heldBy: this.#options.heldKeys.onVotes(key.token)?.[0]?.ballot,
     };
   }
 
@@ -129,8 +147,9 @@ export class AcceptorRules {
     return compareDots(inMemoryBallot, storedBallot) > 0 ? inMemoryBallot : storedBallot;
   }
 
-  /** Whether the key may have a promise, either stored or in memory. */
+  /** Whether the key may have a promise, either stored or in memory, or is held. */
   hasPromise(key: TokenKey): boolean {
+    if (this.#options.heldKeys.onVotes(key.token) !== undefined) return true;
     return this.inMemoryPromises.get(key.token) !== undefined || this.hasStoredPromise(key);
   }
 
@@ -181,5 +200,7 @@ function checkMergeRule(state: AcceptorState, record: StoredRecord, path: MergeP
     case 'handoff':
     case 'hand-back':
       return checkRepair(state, { dot, isConsensus });
+    case 'chosen':
+      return undefined;
   }
 }

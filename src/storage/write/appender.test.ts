@@ -17,6 +17,7 @@ import { EntryReader } from '../log/entry-reader.ts';
 import { GroupCommit } from '../log/group-commit.ts';
 import { SegmentTable } from '../log/segment.ts';
 import { Appender } from './appender.ts';
+import { HeldKeys } from './held-keys.ts';
 import { SpaceFreeingPolicy } from './space-freeing-policy.ts';
 import type { StagedCommitter } from './staging.ts';
 
@@ -39,6 +40,7 @@ test('a full disk leaves no state in memory for new trees that it refused', asyn
     diskFullError: () => new StoreError('DISK_FULL', 'no space'),
     index,
     committer,
+    heldKeys: new HeldKeys(testClock),
     floors: new TombstoneFloors({ partitions: 4 }),
     checksum: crc32,
     siblingKeys: new SiblingKeys(),

@@ -35,6 +35,6 @@ export class InMemoryPromises {
 }
 
 /** The first 53 bits of a token. */
-function tokenToNumber({ high, low }: Token): number {
+export function tokenToNumber({ high, low }: Token): number {
   return high * 2 ** 21 + (low >>> 11);
 }

@@ -23,7 +23,7 @@ export interface CountedOptions {
 
 /** The kinds of internode message that client requests cause. */
 const clientMessageKinds: ReadonlySet<string> = new Set(
-  'put stored claim claimed get got get-fingerprints fingerprints get-mixed got-mixed take-lease end-lease lease publish published'.split(
+  'put commit stored claim claimed get got get-fingerprints fingerprints get-mixed got-mixed take-lease end-lease lease publish published'.split(
     ' ',
   ),
 );

@@ -12,7 +12,8 @@ import { silentObserver } from '../../../src/ports/observer.ts';
 import type { DiskOperation } from '../../../src/sim/disk/disk-faults.ts';
 import { SimDisk } from '../../../src/sim/disk/sim-disk.ts';
 import { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
-import { openLogStore, type LogStore, type LogStoreOptions } from '../../../src/storage/log-store.ts';
+import { openLogStore, type LogStore } from '../../../src/storage/log-store.ts';
+import type { LogStoreOptions } from '../../../src/storage/log-store-options.ts';
 
 /** The real clock, for tests that do not depend on the time. */
 export const testClock: Clock = {

@@ -143,6 +143,7 @@ async function startCoordinator(
     leases: new LeaseKeeper(clock, defaultTiming),
     consensus: {
       hasCommitted: () => false,
+      grantDirectCommits: () => false,
       completePlainWrite: () => assert.fail('nothing is agreed on here'),
       replay: () => assert.fail('there are no hints'),
       adopt: () => assert.fail('nothing comes from another region'),
