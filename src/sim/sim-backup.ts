@@ -1,29 +1,87 @@
 /** Takes a backup of a simulated cluster and merges it back, as `backup` and `restore --merge` do, but without HTTP. */
 
 import { crc32 } from '../core/bytes/crc32.ts';
+import { StoreError } from '../core/errors.ts';
 import { toOriginalVersion } from '../core/record/history.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import { writeUnlessNewer } from '../http/kv/write-unless-newer.ts';
 import { BackupRecords } from '../node/backup/backup-records.ts';
+import { supportsCoordinatedBackup, type CoordinatedBackup } from '../node/backup/write-pause.ts';
+import type { NodeApi } from '../node/node-api.ts';
+import { sleep } from '../ports/clock.ts';
 import { History } from './clients/history.ts';
 import { SimClient } from './clients/sim-client.ts';
 import { SimDisk } from './disk/sim-disk.ts';
 import { ProcessScope } from './kernel/process-scope.ts';
 import { SimClock, SimClockHardware } from './kernel/sim-clock.ts';
+import type { SimRandom } from './kernel/sim-random.ts';
 import type { ScenarioContext } from './scenarios/fault-phase.ts';
 import type { SimNode } from './sim-node.ts';
 
 const folder = 'backups/taken';
+/** How many milliseconds a node waits for the others at each step of a cut. */
+const cutPollsMax = 1_000;
 
 /** Resolves to the records of a new backup; undefined if so many nodes are missing from it that it may lack acknowledged writes. */
-export async function takeBackup({
-  world,
-  cluster,
-  plan,
-}: ScenarioContext): Promise<readonly StoredRecord[] | undefined> {
+export async function takeBackup(context: ScenarioContext): Promise<readonly StoredRecord[] | undefined> {
+  const { world, cluster } = context;
   const random = world.random.fork('backup');
   const client = new SimClient({ world, history: new History(), random });
-  const disks = await Promise.all(cluster.nodes.map((node) => backUpNode(client, node)));
+  return await readBackup(
+    context,
+    random,
+    await Promise.all(cluster.nodes.map((node) => backUpNode(client, node))),
+  );
+}
+
+/** Like `takeBackup`, but leaves out one node, and ends the other copies at a consistent cut. Resolves to undefined if the cut fails. */
+export async function takeConsistentBackup(
+  context: ScenarioContext,
+  omitted: SimNode,
+): Promise<readonly StoredRecord[] | undefined> {
+  const { world, cluster } = context;
+  const random = world.random.fork(`backup at ${world.scheduler.nowMicros}`);
+  const client = new SimClient({ world, history: new History(), random });
+  const counts = { met: 0, paused: 0, marked: 0, resumed: 0 };
+  const nodeCount = cluster.nodes.length - 1;
+  const copy = async (node: SimNode): Promise<SimDisk | undefined> => {
+    const { api, clock } = node;
+    if (
+      node === omitted ||
+      api === undefined ||
+      clock === undefined ||
+      !supportsCoordinatedBackup(api.operator)
+    )
+      return undefined;
+    const operator: CoordinatedBackup = api.operator;
+    const meet = async (phase: keyof typeof counts): Promise<void> => {
+      counts[phase]++;
+      for (let polls = 0; counts[phase] < nodeCount; polls++) {
+        if (polls === cutPollsMax)
+          throw new StoreError('REQUEST_TIMEOUT', 'another node has not reached the cut');
+        await sleep(clock, 1);
+      }
+    };
+    const cut = async (mark: () => void): Promise<void> => {
+      await meet('met');
+      const resume = await operator.pauseWrites(cutPollsMax);
+      await meet('paused');
+      mark();
+      await meet('marked');
+      if (resume()) counts.resumed++;
+    };
+    return await backUpNode(client, node, () => operator.backup(folder, cut));
+  };
+  const disks = await Promise.all(cluster.nodes.map(copy));
+  return counts.resumed === nodeCount ? await readBackup(context, random, disks) : undefined;
+}
+
+/** `disks` has the copy of each node, in the cluster's order. */
+async function readBackup(
+  { world, cluster, plan }: ScenarioContext,
+  random: SimRandom,
+  disks: readonly (SimDisk | undefined)[],
+): Promise<readonly StoredRecord[] | undefined> {
   const diskByNode = new Map(
     cluster.nodes.flatMap(({ id }, index) =>
       disks[index] === undefined ? [] : [[id, disks[index]] as const],
@@ -48,9 +106,13 @@ export async function takeBackup({
 }
 
 /** Makes a node copy its store, and moves the copy to a disk of its own. */
-export async function backUpNode(client: SimClient, node: SimNode): Promise<SimDisk | undefined> {
+export async function backUpNode(
+  client: SimClient,
+  node: SimNode,
+  backUp = (api: NodeApi): Promise<void> => api.operator.backup(folder),
+): Promise<SimDisk | undefined> {
   const { kind } = await client.call(node, (api) =>
-    api.operator.backup(folder).then(
+    backUp(api).then(
       () => ({ kind: 'copied' }),
       () => ({ kind: 'failed' }),
     ),

@@ -44,6 +44,7 @@ import { replicaMutations } from './replica-mutations.ts';
 import { scriptMutations } from './script-mutations.ts';
 import { siblingMutations } from './sibling-mutations.ts';
 import { spareFileMutations } from './spare-file-mutations.ts';
+import { directCommitMutations } from './direct-commit-mutations.ts';
 import { doublewriteMutations } from './doublewrite-mutations.ts';
 import { flushMutations } from './flush-mutations.ts';
 import { fullDiskMutations } from './full-disk-mutations.ts';
@@ -66,6 +67,7 @@ export const mutations: readonly Mutation[] = [
   ...groupMutations,
   ...clientMutations,
   ...transactionMutations,
+  ...directCommitMutations,
   ...joinedKeyMutations,
   ...cacheMutations,
   ...clockMutations,

@@ -54,7 +54,8 @@ const pipelineExpectations: readonly Expectation[] = [
 const plans = Array.from({ length: 12_000 }, (_, seed) => derivePlan(seed));
 const byScenario = Map.groupBy(plans, ({ scenario }) => scenario);
 
-for (const { name } of scenarios) {
+// Direct commits have only one kind of cluster.
+for (const { name } of scenarios.filter((scenario) => scenario.name !== 'direct-commits')) {
   test(`seeds draw ${name} with every kind of cluster and workload that it supports`, () => {
     const expected = /pipelines|job-queues|wide-commands|hung-disks|sick-nodes|sleeping-machines/.test(name)
       ? pipelineExpectations

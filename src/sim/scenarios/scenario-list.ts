@@ -4,6 +4,7 @@ import type { SimRandom } from '../kernel/sim-random.ts';
 import { atomicUpdates } from './atomic-updates.ts';
 import { caches } from './caches.ts';
 import { tombstoneGc } from './tombstone-gc.ts';
+import { directCommits } from './direct-commits.ts';
 import { durableWrites } from './durable-writes.ts';
 import { groupTransfers } from './group-transfers.ts';
 import { homeRequests } from './home-requests.ts';
@@ -42,6 +43,7 @@ const choices: readonly {
   { scenario: jobQueues, oneIn: 32, randomLabel: 'job queues' },
   { scenario: healthyJobQueues, oneIn: 32, randomLabel: 'healthy job queues' },
   { scenario: wideCommands, oneIn: 24, randomLabel: 'wide commands' },
+  { scenario: directCommits, oneIn: 16, randomLabel: 'direct commits' },
   { scenario: longOutage, oneIn: 12, randomLabel: 'long outage' },
   { scenario: partialFailover, oneIn: 24, randomLabel: 'partial failover' },
   { scenario: homeRequests, oneIn: 24, randomLabel: 'home requests' },
