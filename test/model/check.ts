@@ -4,11 +4,12 @@
  *   node test/model/check.ts                                     the configurations of the test, with their numbers of states
  *   node test/model/check.ts 3 consensus DEL+hint+round EXPIRE+round INCR+fast      a custom configuration (configurations.ts)
  *   node test/model/check.ts xy:xy xy:xy xy:                     transactions
+ *   node test/model/check.ts direct xy:xy xy:x SET lostDisk      direct commits
  *   node test/model/check.ts --without W3                        the shortest counter-examples without a rule
  */
 
 import { parseArgs } from 'node:util';
-import { registers, searchConfiguration, transactions } from './configurations.ts';
+import { directCommits, registers, searchConfiguration, transactions } from './configurations.ts';
 import { removals, searchWithout } from './removed-rules.ts';
 
 const { values, positionals } = parseArgs({
@@ -18,7 +19,7 @@ const { values, positionals } = parseArgs({
 const { without } = values;
 
 if (without === undefined) {
-  const all = [...Object.values(registers), ...Object.values(transactions)];
+  const all = [registers, transactions, directCommits].flatMap((group) => Object.values(group));
   for (const text of positionals.length > 0 ? [positionals.join(' ')] : all) {
     const { states, counterExample } = searchConfiguration(text);
     console.log(

@@ -10,8 +10,12 @@
  *   +hint   store a hint, whose holder may run one round; repeat the option to allow two rounds
  *
  * A transaction configuration lists, for each client, the keys that it reads, a colon, and the subset of those keys that it writes.
+ *
+ * A configuration of direct commits begins with `direct`. It lists one or two transactions, the commands of one more client, and the word
+ * `crash`, `lostDisk`, `repair` or `rewrite` for each time that this may happen.
  */
 
+import { directCommitModel, type DirectCommitConfiguration } from './direct-commit-model.ts';
 import { registerModel } from './register-model.ts';
 import type { Client, Command, Configuration } from './register-state.ts';
 import { search, type SearchResult } from './search.ts';
@@ -52,11 +56,29 @@ export const transactions = {
   'snapshot read': 'xy:xy x:x xy:',
 } as const;
 
+export const directCommits = {
+  'direct, crash': 'direct xy:xy GET GET rewrite crash',
+  'direct, lost disk': 'direct xy:xy GET GET rewrite lostDisk',
+  'direct, read key': 'direct xy:x APPEND GET',
+  'direct, update': 'direct xy:xy APPEND rewrite repair',
+  'direct, two rewrites': 'direct xy:xy GET rewrite rewrite',
+  'direct, plain write': 'direct xy:xy SET GET rewrite',
+  'direct, intent': 'direct xy:xy MULTI GET rewrite',
+  'direct, lost trace': 'direct xy:xy FORGET rewrite',
+  'direct, two coordinators': 'direct xy:xy xy:x GET rewrite',
+} as const;
+
+/** Too large for an exhaustive search, so the test takes random walks through it. */
+export const allDirectCommitFaults =
+  'direct xy:xy xy:x SET MULTI APPEND GET GET GET rewrite rewrite crash lostDisk repair';
+
+export type DirectCommitName = keyof typeof directCommits;
 export type RegisterName = keyof typeof registers;
 export type TransactionName = keyof typeof transactions;
 
-/** Model-checks a register or transaction configuration with all protocol rules in place. */
+/** Model-checks a configuration with all protocol rules in place. */
 export function searchConfiguration(text: string): SearchResult {
+  if (text.startsWith('direct ')) return search(directCommitModel(parseDirectCommits(text)));
   return text.includes(':')
     ? search(transactionModel(parseTransactions(text)))
     : search(registerModel(parseRegister(text)));
@@ -105,4 +127,22 @@ export function parseTransactions(text: string): readonly TransactionClient[] {
     const [reads = '', writes = ''] = arg.split(':');
     return { reads: parseKeys(reads), writes: parseKeys(writes) };
   });
+}
+
+const commands = ['GET', 'APPEND', 'SET', 'MULTI', 'FORGET'] as const;
+
+/** Parses a configuration of direct commits. Throws if the text is invalid. */
+export function parseDirectCommits(text: string): DirectCommitConfiguration {
+  const args = text.split(' ').slice(1);
+  const count = (word: string): number => args.filter((arg) => arg === word).length;
+  const known = [...commands, 'crash', 'lostDisk', 'repair', 'rewrite'];
+  const transactions = parseTransactions(args.filter((arg) => !known.includes(arg)).join(' '));
+  if (transactions.length > 2 || count('MULTI') > 1 || count('lostDisk') > 1)
+    throw new Error('a configuration has at most two transactions, one MULTI and one lost disk');
+  return {
+    transactions,
+    commands: args.flatMap((arg) => commands.filter((command) => command === arg)),
+    budget: { crashes: count('crash'), lostDisks: count('lostDisk'), repairs: count('repair') },
+    rewritesMax: count('rewrite'),
+  };
 }

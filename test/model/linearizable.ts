@@ -13,18 +13,19 @@ export interface Operation {
 }
 
 /**
- * Whether some valid order of the operations turns the value `first` into `last`. An undefined entry is an operation that has not begun.
+ * Whether some valid order of the operations turns the value `first` into `last`, by default into any value. An undefined entry is an
+ * operation that has not begun.
  */
 export function isLinearizable(
   operations: readonly (Operation | undefined)[],
-  { first, last }: { readonly first: string; readonly last: string },
+  { first, last }: { readonly first: string; readonly last?: string },
 ): boolean {
   const isComplete = (placed: number): boolean =>
     operations.every(
       (each, at) => each?.isAnswered !== true || (placed & ((1 << at) | (each.supersededBy ?? 0))) !== 0,
     );
   const extend = (value: string, placed: number, excluded: number): boolean =>
-    (value === last && isComplete(placed)) ||
+    (value === (last ?? value) && isComplete(placed)) ||
     operations.some((operation, at) => {
       if (operation === undefined || (excluded & (1 << at)) !== 0) return false;
       const next = operation.apply(value);

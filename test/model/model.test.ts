@@ -6,11 +6,21 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { describe, it } from 'node:test';
-import { registers, searchConfiguration, transactions } from './configurations.ts';
+import { SimRandom } from '../../src/sim/kernel/sim-random.ts';
+import {
+  allDirectCommitFaults,
+  directCommits,
+  parseDirectCommits,
+  registers,
+  searchConfiguration,
+  transactions,
+} from './configurations.ts';
+import { directCommitModel } from './direct-commit-model.ts';
 import { removals, searchWithout } from './removed-rules.ts';
+import { walk } from './search.ts';
 
 describe('with all rules, every reachable state keeps the guarantees', () => {
-  for (const text of [...Object.values(registers), ...Object.values(transactions)]) {
+  for (const text of [registers, transactions, directCommits].flatMap((group) => Object.values(group))) {
     it(text, (t) => {
       const { states, counterExample } = searchConfiguration(text);
       if (counterExample !== undefined) assert.fail(`\n${counterExample}`);
@@ -18,6 +28,17 @@ describe('with all rules, every reachable state keeps the guarantees', () => {
       t.diagnostic(`${states} states`);
     });
   }
+});
+
+it('random walks through direct commits with all faults together keep the guarantees', (t) => {
+  const random = new SimRandom(1);
+  const { states, counterExample } = walk(
+    directCommitModel(parseDirectCommits(allDirectCommitFaults)),
+    10_000,
+    (limit) => random.below(limit),
+  );
+  if (counterExample !== undefined) assert.fail(`\n${counterExample}`);
+  t.diagnostic(`${states} states`);
 });
 
 describe('without a rule, the search finds a violation', () => {
@@ -32,7 +53,7 @@ describe('without a rule, the search finds a violation', () => {
   it('every rule of the specification is removed once', () => {
     const specification = readFileSync(new URL('../../docs/internals/consensus.md', import.meta.url), 'utf8');
     // The shortcuts T8 and T9 depend on what the model lacks: batched reads and histories. The simulator tests them.
-    const specified = [...specification.matchAll(/^\| ([APFWC]\d|T[1-7]) \|/gm)].map(([, id]) => id);
+    const specified = [...specification.matchAll(/^\| ([APFWCD]\d|T[1-7]) \|/gm)].map(([, id]) => id);
     assert.deepEqual([...new Set(removals.map(({ fault }) => fault.slice(0, 2)))], specified);
   });
 });

@@ -4,13 +4,17 @@
  */
 
 import {
+  directCommits,
+  parseDirectCommits,
   parseRegister,
   parseTransactions,
   registers,
   transactions,
+  type DirectCommitName,
   type RegisterName,
   type TransactionName,
 } from './configurations.ts';
+import { directCommitModel, type DirectCommitRule } from './direct-commit-model.ts';
 import { registerModel } from './register-model.ts';
 import { rules, type Quorums, type Rules } from './register-rules.ts';
 import { search, type SearchResult } from './search.ts';
@@ -21,7 +25,8 @@ import { withHistory, type Version } from './versions.ts';
 /** One removed rule, and the configuration (`in`) that exposes the resulting bug. `fault` begins with the rule's id. */
 export type Removal =
   | { readonly fault: string; readonly in: RegisterName; readonly overrides: Partial<Rules> }
-  | { readonly fault: string; readonly in: TransactionName; readonly removed: TransactionRule };
+  | { readonly fault: string; readonly in: TransactionName; readonly removed: TransactionRule }
+  | { readonly fault: string; readonly in: DirectCommitName; readonly without: DirectCommitRule };
 
 const unpromised = { promised: undefined } as const;
 const empty = { stored: undefined } as const;
@@ -46,6 +51,8 @@ function writtenAt<Found extends Version | undefined>(version: Found, writtenMs:
 
 /** Model-checks the removal's configuration with the rule removed. */
 export function searchWithout(removal: Removal): SearchResult {
+  if ('without' in removal)
+    return search(directCommitModel(parseDirectCommits(directCommits[removal.in]), removal.without));
   return 'overrides' in removal
     ? search(registerModel(parseRegister(registers[removal.in]), removal.overrides))
     : search(transactionModel(parseTransactions(transactions[removal.in]), removal.removed));
@@ -339,4 +346,49 @@ export const removals: readonly Removal[] = [
     removed: 'T6 abort',
   },
   { fault: 'T7: a reader of two keys reads each once', in: 'snapshot read', removed: 'T7' },
+
+  { fault: 'D1: a node needs no grant', in: 'direct, two coordinators', without: 'D1 grant' },
+  {
+    fault: 'D1: a node that grants keeps a grant that is on its way',
+    in: 'direct, two coordinators',
+    without: 'D1 crossed grants',
+  },
+  { fault: 'D2: a crash loses the entry', in: 'direct, crash', without: 'D2' },
+  { fault: 'D3: the coordinator votes on held keys', in: 'direct, update', without: 'D3 votes' },
+  { fault: 'D3: the coordinator answers reads of changed keys', in: 'direct, crash', without: 'D3 reads' },
+  { fault: 'D3: a key that is only read is not held', in: 'direct, read key', without: 'D3 read set' },
+  { fault: 'D4: a peer accepts some of the versions', in: 'direct, crash', without: 'D4 whole' },
+  {
+    fault: 'D4: a peer does not check the keys that were only read',
+    in: 'direct, read key',
+    without: 'D4 read set',
+  },
+  { fault: 'D5: the first acceptance is acknowledged', in: 'direct, crash', without: 'D5 answer' },
+  { fault: 'D5: two acceptances end the hold on reads', in: 'direct, crash', without: 'D5 reads' },
+  {
+    fault: 'D5: the coordinator stores some of the versions, and keeps the entry',
+    in: 'direct, crash',
+    without: 'D5 whole',
+  },
+  { fault: 'D6: a successor does not inherit the trace', in: 'direct, update', without: 'D6' },
+  { fault: 'D7: the recovery reads without a promise', in: 'direct, crash', without: 'D7 fence' },
+  {
+    fault: 'D7: the coordinator makes no promise itself',
+    in: 'direct, lost disk',
+    without: 'D7 own promise',
+  },
+  {
+    fault: 'D7: one peer is enough although a trace may be lost',
+    in: 'direct, lost trace',
+    without: 'D7 lost traces',
+  },
+  {
+    fault: 'D8: the coordinator discards its entry on the word of one peer',
+    in: 'direct, update',
+    without: 'D8 rewrite',
+  },
+  { fault: 'D8: a peer accepts a part of a rewrite', in: 'direct, crash', without: 'D8 whole' },
+  { fault: 'D8: a rewrite replaces an intent without an abort', in: 'direct, intent', without: 'D8 intents' },
+  { fault: 'D9: a rebuild copies from a node in doubt', in: 'direct, lost disk', without: 'D9 rebuild' },
+  { fault: 'D9: a backup does not wait for a node in doubt', in: 'direct, crash', without: 'D9 backup' },
 ];

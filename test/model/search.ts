@@ -57,6 +57,35 @@ export function search<State>(model: Model<State>): SearchResult {
   return { states: seen.size, counterExample: undefined };
 }
 
+/**
+ * Follows random transitions from the initial state until none leads to a state that is new on this walk, `walkCount` times. `below` draws an
+ * integer below its argument. `states` counts the distinct states of all walks.
+ */
+export function walk<State>(
+  model: Model<State>,
+  walkCount: number,
+  below: (limit: number) => number,
+): SearchResult {
+  const seen = new FingerprintSet();
+  for (let count = 0; count < walkCount; count++) {
+    const visited = new Set<number>();
+    let path: Path | undefined;
+    for (let state = model.initial; ;) {
+      visited.add(model.fingerprint(state));
+      seen.add(model.fingerprint(state));
+      const steps = [...model.steps(state).entries()].filter(
+        ([, { next }]) => !visited.has(model.fingerprint(next)),
+      );
+      const chosen = steps.length === 0 ? undefined : steps[below(steps.length)];
+      if (chosen === undefined) break;
+      [state, path] = [chosen[1].next, { position: chosen[0], before: path }];
+      if (model.violation(state) !== undefined)
+        return { states: seen.size, counterExample: describePath(model, path) };
+    }
+  }
+  return { states: seen.size, counterExample: undefined };
+}
+
 function describePath<State>(model: Model<State>, path: Path): string {
   const positions: number[] = [];
   for (let at: Path | undefined = path; at !== undefined; at = at.before) positions.unshift(at.position);
