@@ -89,6 +89,7 @@ class ScriptedReplicas {
       isUp: () => true,
       suspicion: { hasHungDisk: () => false, isSuspect: () => false, rank: () => 0, latencyMs: () => 0 },
       hasPeerOfEarlierRelease: () => false,
+      silentMs: () => 0,
       replica: {
         reads: {
           storedRecords: () => {
