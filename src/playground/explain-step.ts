@@ -43,6 +43,8 @@ const explainers: Readonly<Record<string, Explainer>> = {
   cas: ([node, key, expected, value]) =>
     `A client asks ${node} to write “${value}” under “${key}”, but only if the current value is “${expected}”.`,
   lock: ([node, key, holder]) => `${holder} asks ${node} for the lock “${key}”, for ten seconds.`,
+  transfer: ([node, from, to, amount]) =>
+    `A client asks ${node} to move ${amount} from “${from}” to “${to}”, in one transaction.`,
   both: (args) => {
     const separatorIndex = args.indexOf('|');
     const [left, right] = [args.slice(0, separatorIndex), args.slice(separatorIndex + 1)].map((step) =>
@@ -73,6 +75,11 @@ const explainers: Readonly<Record<string, Explainer>> = {
     return `The network splits: ${left} on one side, ${right} on the other. Clients still reach all nodes.`;
   },
   heal: () => 'The network partition heals.',
+  intercept: () => 'From now on, each message waits until the story delivers or drops it.',
+  deliver: ([from, to]) => `The oldest waiting message from ${from} to ${to} arrives.`,
+  drop: ([from, to]) => `The oldest waiting message from ${from} to ${to} is lost.`,
+  stabilize: () => 'All messages arrive, oldest first, until every client has its reply.',
+  release: () => 'From now on, messages travel by themselves again.',
   sleep: ([time = '']) => `${formatDuration(time)} pass${/^1(\D|000ms)/.test(time) ? 'es' : ''}.`,
   clock: ([node, jump = '']) =>
     `The clock of ${node} is set ${jump.startsWith('-') ? 'back' : 'ahead'} by ${formatDuration(jump)}.`,
@@ -99,7 +106,7 @@ export function explainStep(command: string): string {
 
 /** Explains a step's output; empty if it needs no explanation. */
 export function explainOutput(command: string, [output, ...rest]: readonly string[]): string {
-  if (output === undefined || /^(?:refused|no answer)\b/.test(output)) return '';
+  if (output === undefined || /^(?:refused|no answer)\b|^\w+ → /.test(output)) return '';
   const [name = '', ...args] = splitArgs(command);
   const [, replyCount, requiredCount] = /: (\d+) of (\d+) /.exec(output) ?? [];
   if (name === 'put' || name === 'delete') {

@@ -38,6 +38,7 @@ test('an explanation says what the answer means for the client', () => {
   );
   assert.equal(explainOutput('get n1 a', ['no answer: n1 died']), '');
   assert.equal(explainOutput('get n1 a', []), '');
+  assert.equal(explainOutput('get n1 a', ['n1 → n2: which version?']), '');
 });
 
 test('an incomplete step has no explanation', () => {

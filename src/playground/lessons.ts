@@ -21,6 +21,11 @@ export const lessons: ReadonlyMap<string, string> = new Map([
   ['copied-disk', 'Copied disk'],
   ['join', 'A node joins'],
   ['regions', 'Regions'],
+  ['strict-write', 'Message by message: a write'],
+  ['competing-increments', 'Message by message: two increments'],
+  ['transfer', 'Message by message: a transfer'],
+  ['coordinator-crash', 'Message by message: a coordinator dies'],
+  ['read-meets-intent', 'Message by message: a read meets an intent'],
 ]);
 
 /** The first lesson that a visitor sees. */

@@ -21,7 +21,9 @@ import { buildScenes, type TraceLine } from './scenes.ts';
 
 /** For each command, the position of its key argument. */
 const keyPositions = new Map([
-  ...['put', 'begin-put', 'delete', 'get', 'add', 'cas', 'lock'].map((name) => [name, 2] as const),
+  ...['put', 'begin-put', 'delete', 'get', 'add', 'cas', 'lock', 'transfer'].map(
+    (name) => [name, 2] as const,
+  ),
   ['both', 3],
   ...['held', 'owners'].map((name) => [name, 1] as const),
 ]);

@@ -4,7 +4,7 @@
  */
 
 import type { NodeId } from '../core/config.ts';
-import type { StoredRecord, Version } from '../core/record/record.ts';
+import type { StoredRecord } from '../core/record/record.ts';
 import type { MergeResult, Store } from '../storage/store.ts';
 import { formatKey, formatValue, type TraceLog } from './kernel/trace-log.ts';
 import { describeVersion, type Narrator } from './narrator.ts';
@@ -16,15 +16,15 @@ interface Listeners {
 }
 
 export function withNarration(node: NodeId, store: Store, { narrator, traceLog }: Listeners): Store {
-  const report = (key: Uint8Array, text: string, version?: Version): void => {
+  const report = (key: Uint8Array, text: string, record?: StoredRecord): void => {
     if (narrator?.isTracked(key) === true) narrator.log(`${node} ${text}`);
     if (traceLog === undefined) return;
-    const value = version === undefined || version.tombstone ? undefined : formatValue(version.value);
+    const value = record && formatStoredValue(record);
     traceLog.add('store', node, { key: formatKey(key), text, value });
   };
-  const reportMerge = ({ key, version }: StoredRecord, result: MergeResult): void => {
+  const reportMerge = (record: StoredRecord, result: MergeResult): void => {
     const outcome = result.changed ? 'kept' : `superseded by ${describeVersion(result.stored)}`;
-    report(key, `${describeVersion(version)} merged and durable: ${outcome}`, version);
+    report(record.key, `${describeVersion(record.version)} merged and durable: ${outcome}`, record);
   };
   const reportRun = (
     records: readonly StoredRecord[],
@@ -52,7 +52,7 @@ export function withNarration(node: NodeId, store: Store, { narrator, traceLog }
       }),
     putHint: (target, record) =>
       tap(store.putHint(target, record), () =>
-        report(record.key, `hint ${describeVersion(record.version)} for ${target} durable`, record.version),
+        report(record.key, `hint ${describeVersion(record.version)} for ${target} durable`, record),
       ),
     removeHint: (target, record) =>
       tap(store.removeHint(target, record), () =>
@@ -77,4 +77,10 @@ export function withNarration(node: NodeId, store: Store, { narrator, traceLog }
         }
       }),
   });
+}
+
+/** Undefined for a tombstone. The value of an intent is binary, so it is only named. */
+function formatStoredValue({ isIntent, version }: StoredRecord): string | undefined {
+  if (isIntent) return 'intent';
+  return version.tombstone ? undefined : formatValue(version.value);
 }

@@ -97,6 +97,8 @@ export class SimNode {
   readonly disk: SimDisk;
   readonly hardware: SimClockHardware;
   diskLatency: DiskLatency = typicalDisk;
+  /** If set, each random choice of the node is the middle one. No read then samples all replicas, and backoffs are predictable. */
+  avoidsChance = false;
   readonly diskHang: DiskHang;
   /** The addresses that the node announces after its next start. The simulated network ignores them. */
   ownAddresses: { readonly address: string; readonly clients: string } | undefined;
@@ -314,7 +316,7 @@ export class SimNode {
       disk,
       clock,
       cpuMeter: scope,
-      random,
+      random: { below: (bound) => (this.avoidsChance ? Math.floor(bound / 2) : random.below(bound)) },
       observer,
       checksum: crc32,
       maxLevel,

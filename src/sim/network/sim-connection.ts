@@ -28,12 +28,25 @@ import type { Scheduler } from '../kernel/scheduler.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { BlockMode, LinkConditions } from './link-conditions.ts';
 
+/** A frame that has been sent, and whose fate is left to the network's `intercept` hook. */
+export interface InterceptedFrame {
+  readonly from: NodeId;
+  readonly to: NodeId;
+  readonly frame: Uint8Array;
+  /** Whether the frame can no longer arrive: a node has died, or the receiver's end has closed. */
+  isLost(): boolean;
+  /** Makes the frame arrive at once, unless a network partition is in its way. */
+  deliver(): void;
+  drop(): void;
+}
+
 /** The parts of the network that a connection needs. */
 export interface ConnectionNetwork {
   readonly scheduler: Scheduler;
   readonly random: SimRandom;
   framesSent: number;
   framesDelivered: number;
+  readonly intercept: ((frame: InterceptedFrame) => boolean) | undefined;
   getLinkConditions(from: NodeId, to: NodeId): LinkConditions;
   getBlockMode(from: NodeId, to: NodeId): BlockMode | undefined;
   isPairBlocked(connection: SimConnection): boolean;
@@ -230,6 +243,7 @@ export class SimConnection {
     if (link.refusePerMillion > 0 && network.random.chance(link.refusePerMillion)) return false;
     if (to.queuedUntilMicros - network.scheduler.nowMicros > queueMicrosMax) return false;
     network.framesSent += 1;
+    if (network.intercept?.(this.#toIntercepted(from, to, frame)) === true) return true;
     if (this.#cutsNextFrame) {
       this.#cutsNextFrame = false;
       network.traceFrame('cut', from.endpoint.id, to.endpoint.id, frame);
@@ -303,6 +317,28 @@ export class SimConnection {
       arrivalMicros = Math.max(arrivalMicros, to.lastArrivalMicros + 1);
       to.lastArrivalMicros = arrivalMicros;
     }
+    this.#arriveAt(arrivalMicros, from, to, frame);
+  }
+
+  #toIntercepted(from: ConnectionEnd, to: ConnectionEnd, frame: Uint8Array): InterceptedFrame {
+    const network = this.#network;
+    const [fromId, toId] = [from.endpoint.id, to.endpoint.id];
+    const drop = (): void => network.traceFrame('lost', fromId, toId, frame);
+    const deliver = (): void => {
+      if (network.getBlockMode(fromId, toId) !== undefined) return drop();
+      network.traceFrame('sent', fromId, toId, frame);
+      to.lastArrivalMicros =
+        Math.max(network.scheduler.nowMicros, to.opensAtMicros, to.lastArrivalMicros) + 1;
+      this.#arriveAt(to.lastArrivalMicros, from, to, frame);
+    };
+    const isLost = (): boolean =>
+      this.#isAbandoned || (!to.isOpen && network.scheduler.nowMicros > to.opensAtMicros);
+    return { from: fromId, to: toId, frame, isLost, deliver, drop };
+  }
+
+  #arriveAt(arrivalMicros: number, from: ConnectionEnd, to: ConnectionEnd, frame: Uint8Array): void {
+    const network = this.#network;
+    const { scheduler } = network;
     scheduler.at(arrivalMicros, () => {
       to.endpoint.scope.enter(() => {
         if (!to.isOpen) return;

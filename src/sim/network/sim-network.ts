@@ -11,7 +11,7 @@ import type { NodeId } from '../../core/config.ts';
 import type { Narrator } from '../narrator.ts';
 import type { Scheduler } from '../kernel/scheduler.ts';
 import { healthyLink, type BlockMode, type LinkConditions } from './link-conditions.ts';
-import { SimConnection, type ConnectionNetwork } from './sim-connection.ts';
+import { SimConnection, type ConnectionNetwork, type InterceptedFrame } from './sim-connection.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { SimTransport, type SimTransportOptions, type TransportNetwork } from './sim-transport.ts';
 import type { TraceLog } from '../kernel/trace-log.ts';
@@ -35,6 +35,8 @@ export class SimNetwork implements ConnectionNetwork, TransportNetwork {
   readonly traceLog: TraceLog | undefined;
   /** Called before each frame is sent. It may crash the sender, and the frame is then lost. */
   beforeSend: ((from: NodeId, frame: Uint8Array) => void) | undefined;
+  /** Called for each frame that is sent. If it returns true, it has taken the frame, and the link's delays and faults do not apply. */
+  intercept: ((frame: InterceptedFrame) => boolean) | undefined;
   /** The nodes to which a newly started node connects. */
   members: readonly NodeId[];
   readonly #transports = new Map<NodeId, SimTransport>();

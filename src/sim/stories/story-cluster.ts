@@ -14,6 +14,7 @@ import type { SimCluster, SharedConfig } from '../sim-cluster.ts';
 import type { DiskSnapshot } from '../disk/sim-disk.ts';
 import type { SimNode } from '../sim-node.ts';
 import type { World } from '../kernel/simulation.ts';
+import type { Interception } from './interception.ts';
 
 const second = 1_000_000;
 /** Maximum startup time of a node. After startup, the nodes get `connectWaitMicros` to connect to each other. */
@@ -40,6 +41,8 @@ export class StoryCluster {
   readonly world: World;
   /** The disk snapshots taken by the `snapshot-disk` command. */
   readonly diskSnapshots = new Map<NodeId, DiskSnapshot>();
+  /** Set between the commands `intercept` and `release`. */
+  interception: Interception | undefined;
   #cluster: SimCluster | undefined;
   #config: Partial<SharedConfig> = {};
   /** The second region, which replicates from the first. */

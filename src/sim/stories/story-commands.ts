@@ -2,8 +2,8 @@
  * The commands of stories. Each command takes its arguments and returns
  * its output lines.
  *
- * The output shows facts that a client or an operator could observe, but neither durations nor the order of messages. So a story's output
- * changes only if the cluster's behaviour changes.
+ * The output shows facts that a client or an operator could observe, but no durations. It shows messages only while the story itself
+ * decides their order (interception.ts). So a story's output changes only if the cluster's behaviour changes.
  */
 
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
@@ -15,10 +15,13 @@ import type { SimNode } from '../sim-node.ts';
 import {
   addCommand,
   runAtomicCommand,
+  runTransfer,
   lockCommand,
   casCommand,
   type AtomicCommand,
 } from './atomic-commands.ts';
+import { describeContent } from './describe-message.ts';
+import { Interception } from './interception.ts';
 import { firstRegion, type StoryCluster } from './story-cluster.ts';
 import { validateArgs, splitArgs } from './story-script.ts';
 
@@ -38,7 +41,8 @@ const clientTimeoutMs = 10_000;
 /** Executes one line of a story. Throws for an unknown or invalid command. */
 export async function executeCommand(cluster: StoryCluster, command: string): Promise<readonly string[]> {
   try {
-    return await executeArgs(cluster, splitArgs(command));
+    const output = await executeArgs(cluster, splitArgs(command));
+    return [...output, ...((await cluster.interception?.endStep()) ?? [])];
   } catch (error) {
     throw new StoreError('BAD_REQUEST', `"${command}": ${errorMessageOf(error)}`, { cause: error });
   }
@@ -131,15 +135,19 @@ const commands: Readonly<Record<string, StoryCommand>> = {
   /** `add n1 stock/apples -1 [least=0]` */
   add: (cluster, [id, key = '', increment = '', ...rest]) => {
     const { least: minimum } = parseNumberOptions(rest);
-    if (!/^[+-]?\d{1,15}$/.test(increment))
-      throw new StoreError('BAD_REQUEST', `${increment} is not an integer`);
-    return sendAtomicCommand(cluster, [id, key], addCommand(Number(increment), minimum));
+    return sendAtomicCommand(cluster, [id, key], addCommand(parseAmount(increment), minimum));
   },
   /** `cas n1 stock/apples 1 0`: compare and set. */
   cas: (cluster, [id, key = '', expected = '', value = '']) =>
     sendAtomicCommand(cluster, [id, key], casCommand(expected, value)),
   /** `lock n1 lock/apples ada`: acquires the lock for `ada` for ten seconds, unless someone else holds it. */
   lock: (cluster, [id, key = '', holder = '']) => sendAtomicCommand(cluster, [id, key], lockCommand(holder)),
+  /** `transfer n1 alice bob 30`: subtracts from the first key and adds to the second, in one transaction. */
+  transfer: (cluster, [id, from = '', to = '', amount = '']) => {
+    if (from === to) throw new StoreError('BAD_REQUEST', 'a transfer needs two different keys');
+    const transfer = { from: encodeText(from), to: encodeText(to), amount: parseAmount(amount) };
+    return sendRequest(cluster, id, async (api) => [await runTransfer(api, transfer)]);
+  },
   /** `both get n1 cart/1 | get n2 cart/1`: runs two commands concurrently. */
   both: async (cluster, args) => {
     const separatorIndex = args.indexOf('|');
@@ -204,6 +212,24 @@ const commands: Readonly<Record<string, StoryCommand>> = {
     cluster.firstCluster.network.partition(left ?? [], right ?? []);
   },
   heal: (cluster) => cluster.firstCluster.network.heal(),
+  /** From now on, each message waits for `deliver` or `drop`, and a request's reply is shown by the command that causes it. */
+  intercept: async (cluster) => {
+    cluster.interception ??= await Interception.begin(cluster.world, cluster.firstCluster);
+  },
+  /** `deliver n1 n2`: delivers the oldest waiting message from n1 to n2. */
+  deliver: (cluster, [from, to]) =>
+    requireInterception(cluster).take(cluster.node(from).id, cluster.node(to).id).deliver(),
+  /** `drop n1 n2`: loses the oldest waiting message from n1 to n2. */
+  drop: (cluster, [from, to]) =>
+    requireInterception(cluster).take(cluster.node(from).id, cluster.node(to).id).drop(),
+  /** Delivers messages, oldest first, until none waits and every client has its reply. */
+  stabilize: (cluster) => requireInterception(cluster).stabilize(),
+  /** Ends the interception, and delivers the waiting messages without showing them. */
+  release: async (cluster) => {
+    const replies = await requireInterception(cluster).release();
+    cluster.interception = undefined;
+    return replies;
+  },
   /** `sleep 2s`: sleeps in short intervals, so that one long sleep produces the same run as the playground's many short sleeps. */
   sleep: async ({ world }, [duration = '']) => {
     for (let remainingMs = parseDurationMs(duration); remainingMs > 0; remainingMs -= sleepSliceMs) {
@@ -276,13 +302,18 @@ async function describeLocalCopy(node: SimNode, key: string): Promise<string> {
   if (node.api === undefined) return '(down)';
   if (node.scope?.isPaused === true) return '(paused)';
   const record = await node.api.local.get(encodeText(key));
-  if (record === undefined) return '-';
-  return record.version.tombstone ? 'tombstone' : decodeText(record.version.value);
+  return record === undefined ? '-' : describeContent(record);
+}
+
+function requireInterception({ interception }: StoryCluster): Interception {
+  if (interception === undefined)
+    throw new StoreError('BAD_REQUEST', 'no message waits; run intercept first');
+  return interception;
 }
 
 /**
  * Sends a client request to a node. Resolves to the reply or, if the node is paused or dies before replying, to a line that says so. If the
- * node is paused, the client times out and the request is never executed.
+ * node is paused, the client times out and the request is never executed. While messages are intercepted, it resolves at once, to no lines.
  */
 function sendRequest(
   cluster: StoryCluster,
@@ -294,10 +325,13 @@ function sendRequest(
   if (node.scope?.isPaused === true) {
     return cluster.world.sleep(clientTimeoutMs * 1_000).then(() => [`no answer: ${node.id} is paused`]);
   }
-  return new Promise((resolve, reject) => {
+  const reply = new Promise<Lines>((resolve, reject) => {
     node.scope?.onKilled(() => resolve([`no answer: ${node.id} died`]));
     send(api).then(resolve, reject);
   });
+  if (cluster.interception === undefined) return reply;
+  cluster.interception.awaitReply(node.id, reply);
+  return Promise.resolve([]);
 }
 
 function sendAtomicCommand(
@@ -315,6 +349,11 @@ function idOf(node: SimNode): SimNode['id'] {
 function requireInteger(name: string, value: number | undefined, max: number): number {
   if (value !== undefined && Number.isSafeInteger(value) && value >= 1 && value <= max) return value;
   throw new StoreError('BAD_REQUEST', `${name} must be an integer from 1 to ${max}`);
+}
+
+function parseAmount(text: string): number {
+  if (!/^[+-]?\d{1,15}$/.test(text)) throw new StoreError('BAD_REQUEST', `${text} is not an integer`);
+  return Number(text);
 }
 
 /** Parses arguments such as `w=2`. */
