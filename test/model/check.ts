@@ -5,11 +5,14 @@
  *   node test/model/check.ts 3 consensus DEL+hint+round EXPIRE+round INCR+fast      a custom configuration (configurations.ts)
  *   node test/model/check.ts xy:xy xy:xy xy:                     transactions
  *   node test/model/check.ts direct xy:xy xy:x SET lostDisk      direct commits
+ *   node test/model/check.ts query 3/2/2 SET SET GET lostDisk    the timestamp query
+ *   node test/model/check.ts pass 3 x y xy                       a read of two keys in one pass
+ *   node test/model/check.ts cut xy yz x rewrite                 a read of keys that keep changing
  *   node test/model/check.ts --without W3                        the shortest counter-examples without a rule
  */
 
 import { parseArgs } from 'node:util';
-import { directCommits, registers, searchConfiguration, transactions } from './configurations.ts';
+import { allConfigurations, searchConfiguration } from './configurations.ts';
 import { removals, searchWithout } from './removed-rules.ts';
 
 const { values, positionals } = parseArgs({
@@ -19,8 +22,7 @@ const { values, positionals } = parseArgs({
 const { without } = values;
 
 if (without === undefined) {
-  const all = [registers, transactions, directCommits].flatMap((group) => Object.values(group));
-  for (const text of positionals.length > 0 ? [positionals.join(' ')] : all) {
+  for (const text of positionals.length > 0 ? [positionals.join(' ')] : allConfigurations) {
     const { states, counterExample } = searchConfiguration(text);
     console.log(
       `${text}: ${states.toLocaleString('en')} states, ${counterExample === undefined ? 'all guarantees hold' : `\n${counterExample}`}`,

@@ -13,12 +13,22 @@
  *
  * A configuration of direct commits begins with `direct`. It lists one or two transactions, the commands of one more client, and the word
  * `crash`, `lostDisk`, `repair` or `rewrite` for each time that this may happen.
+ *
+ * A configuration of the timestamp query begins with `query` and N/R/W. It lists the clients (`SET`, `SET+round` or `GET`), `lostDisk`
+ * for each disk that may be lost, and `rebuilding` for each replica that lost its disk earlier.
+ *
+ * A read of several keys begins with `pass` and the number of replicas (T8), or with `cut` (T9). It lists the keys of each writer. After `cut`,
+ * each `rewrite` allows one rewrite, and `shortHistory` keeps only one ancestor.
  */
 
+import { ancestorsMax } from '../../src/core/record/history.ts';
 import { directCommitModel, type DirectCommitConfiguration } from './direct-commit-model.ts';
+import { onePassModel, type OnePassConfiguration } from './one-pass-model.ts';
+import { readAtomicModel, type ReadAtomicConfiguration } from './read-atomic-model.ts';
 import { registerModel } from './register-model.ts';
 import type { Client, Command, Configuration } from './register-state.ts';
 import { search, type SearchResult } from './search.ts';
+import { timestampQueryModel, type QueryConfiguration } from './timestamp-query-model.ts';
 import { actorsMax, roundsMax } from './timestamps.ts';
 import { transactionModel, type TransactionClient } from './transaction-model.ts';
 
@@ -68,17 +78,55 @@ export const directCommits = {
   'direct, two coordinators': 'direct xy:xy xy:x GET rewrite',
 } as const;
 
+export const queries = {
+  'query, read': 'query 3/2/2 SET SET GET',
+  'query, lost disk': 'query 3/2/2 SET SET lostDisk',
+  'query, two rebuilds': 'query 3/2/2 SET SET rebuilding rebuilding',
+  'query, round': 'query 3/2/2 SET SET SET+round',
+  'query, read one': 'query 3/1/3 SET SET GET',
+  'query, five': 'query 5/3/3 SET SET lostDisk',
+} as const;
+
+export const onePasses = {
+  'pass, updates': 'pass 3 x y',
+  'pass, transaction': 'pass 3 xy',
+  'pass, five': 'pass 5 x y',
+} as const;
+
+export const cuts = {
+  'cut, chain': 'cut xy yz',
+  'cut, update': 'cut xy xy x',
+  'cut, rewrite': 'cut xy xy rewrite',
+  'cut, short history': 'cut xy x x shortHistory',
+} as const;
+
+/** The configurations that the test searches exhaustively. */
+export const allConfigurations: readonly string[] = [
+  registers,
+  queries,
+  transactions,
+  onePasses,
+  cuts,
+  directCommits,
+].flatMap((group) => Object.values(group));
+
 /** Too large for an exhaustive search, so the test takes random walks through it. */
 export const allDirectCommitFaults =
   'direct xy:xy xy:x SET MULTI APPEND GET GET GET rewrite rewrite crash lostDisk repair';
 
 export type DirectCommitName = keyof typeof directCommits;
+export type QueryName = keyof typeof queries;
+export type OnePassName = keyof typeof onePasses;
+export type CutName = keyof typeof cuts;
 export type RegisterName = keyof typeof registers;
 export type TransactionName = keyof typeof transactions;
 
 /** Model-checks a configuration with all protocol rules in place. */
 export function searchConfiguration(text: string): SearchResult {
   if (text.startsWith('direct ')) return search(directCommitModel(parseDirectCommits(text)));
+  if (text.startsWith('query ')) return search(timestampQueryModel(parseQuery(text)));
+  if (text.startsWith('pass ')) return search(onePassModel(parseOnePass(text)));
+  if (text.startsWith('cut ')) return search(readAtomicModel(parseCut(text)));
   return text.includes(':')
     ? search(transactionModel(parseTransactions(text)))
     : search(registerModel(parseRegister(text)));
@@ -120,8 +168,6 @@ function parseClient(arg: string): Client {
 
 /** Parses a transaction configuration. Throws if the text is invalid. */
 export function parseTransactions(text: string): readonly TransactionClient[] {
-  const parseKeys = (names: string): TransactionClient['reads'] =>
-    ([0, 1] as const).filter((key) => names.includes('xy'.charAt(key)));
   return text.split(' ').map((arg) => {
     if (!/^(x:x?|y:y?|xy:x?y?)$/.test(arg)) throw new Error(`"${arg}" is no transaction`);
     const [reads = '', writes = ''] = arg.split(':');
@@ -145,4 +191,43 @@ export function parseDirectCommits(text: string): DirectCommitConfiguration {
     budget: { crashes: count('crash'), lostDisks: count('lostDisk'), repairs: count('repair') },
     rewritesMax: count('rewrite'),
   };
+}
+
+const queryCommands = ['SET', 'SET+round', 'GET'] as const;
+
+/** Parses a configuration of the timestamp query. Throws if the text is invalid. */
+export function parseQuery(text: string): QueryConfiguration {
+  if (!/^query [1-9]\/[1-9]\/[1-9]( SET| SET\+round| GET| lostDisk| rebuilding)+$/.test(text))
+    throw new Error(`"${text}" is not like "query 3/2/2 SET SET+round GET lostDisk"`);
+  const [, sizes = '', ...args] = text.split(' ');
+  const [n = 0, r = 0, w = 0] = sizes.split('/').map(Number);
+  return {
+    quorum: { n, r, w },
+    commands: args.flatMap((arg) => queryCommands.filter((command) => command === arg)),
+    lostDisks: args.filter((arg) => arg === 'lostDisk').length,
+    rebuilding: args.filter((arg) => arg === 'rebuilding').length,
+  };
+}
+
+/** Parses a configuration of a read in one pass. Throws if the text is invalid. */
+export function parseOnePass(text: string): OnePassConfiguration {
+  if (!/^pass [2-9]( x| y| xy)+$/.test(text)) throw new Error(`"${text}" is not like "pass 3 x y xy"`);
+  const [, replicas, ...writers] = text.split(' ');
+  return { replicas: Number(replicas), writers: writers.map(parseKeys) };
+}
+
+/** Parses a configuration of a read atomic cut. Throws if the text is invalid. */
+export function parseCut(text: string): ReadAtomicConfiguration {
+  if (!/^cut( (?=[x-z])x?y?z?)+( rewrite)*( shortHistory)?$/.test(text))
+    throw new Error(`"${text}" is not like "cut xy yz x rewrite shortHistory"`);
+  const args = text.split(' ');
+  return {
+    writers: args.filter((arg) => /^[x-z]+$/.test(arg)),
+    rewrites: args.filter((arg) => arg === 'rewrite').length,
+    ancestorsMax: args.includes('shortHistory') ? 1 : ancestorsMax,
+  };
+}
+
+function parseKeys(names: string): TransactionClient['reads'] {
+  return ([0, 1] as const).filter((key) => names.includes('xy'.charAt(key)));
 }

@@ -8,19 +8,20 @@ import { readFileSync } from 'node:fs';
 import { describe, it } from 'node:test';
 import { SimRandom } from '../../src/sim/kernel/sim-random.ts';
 import {
+  allConfigurations,
   allDirectCommitFaults,
-  directCommits,
   parseDirectCommits,
-  registers,
+  parseQuery,
+  queries,
   searchConfiguration,
-  transactions,
 } from './configurations.ts';
 import { directCommitModel } from './direct-commit-model.ts';
 import { removals, searchWithout } from './removed-rules.ts';
-import { walk } from './search.ts';
+import { search, walk } from './search.ts';
+import { timestampQueryModel } from './timestamp-query-model.ts';
 
 describe('with all rules, every reachable state keeps the guarantees', () => {
-  for (const text of [registers, transactions, directCommits].flatMap((group) => Object.values(group))) {
+  for (const text of allConfigurations) {
     it(text, (t) => {
       const { states, counterExample } = searchConfiguration(text);
       if (counterExample !== undefined) assert.fail(`\n${counterExample}`);
@@ -41,6 +42,11 @@ it('random walks through direct commits with all faults together keep the guaran
   t.diagnostic(`${states} states`);
 });
 
+it('skipping the query before a round (Q2) only saves a round trip: the guarantees also hold with the query', () => {
+  const { counterExample } = search(timestampQueryModel(parseQuery(queries['query, round']), 'Q2 skip'));
+  assert.equal(counterExample, undefined);
+});
+
 describe('without a rule, the search finds a violation', () => {
   for (const removal of removals) {
     it(removal.fault, (t) => {
@@ -52,8 +58,8 @@ describe('without a rule, the search finds a violation', () => {
 
   it('every rule of the specification is removed once', () => {
     const specification = readFileSync(new URL('../../docs/internals/consensus.md', import.meta.url), 'utf8');
-    // The shortcuts T8 and T9 depend on what the model lacks: batched reads and histories. The simulator tests them.
-    const specified = [...specification.matchAll(/^\| ([APFWCD]\d|T[1-7]) \|/gm)].map(([, id]) => id);
+    // Q4 and Q5 depend on what the model lacks: the order of a connection, and timeouts. The simulator tests them.
+    const specified = [...specification.matchAll(/^\| ([APFWCTD]\d|Q[1-3]) \|/gm)].map(([, id]) => id);
     assert.deepEqual([...new Set(removals.map(({ fault }) => fault.slice(0, 2)))], specified);
   });
 });

@@ -4,20 +4,32 @@
  */
 
 import {
+  cuts,
   directCommits,
+  onePasses,
+  parseCut,
   parseDirectCommits,
+  parseOnePass,
+  parseQuery,
   parseRegister,
   parseTransactions,
+  queries,
   registers,
   transactions,
+  type CutName,
   type DirectCommitName,
+  type OnePassName,
+  type QueryName,
   type RegisterName,
   type TransactionName,
 } from './configurations.ts';
 import { directCommitModel, type DirectCommitRule } from './direct-commit-model.ts';
+import { onePassModel, type OnePassRule } from './one-pass-model.ts';
+import { readAtomicModel, type ReadAtomicRule } from './read-atomic-model.ts';
 import { registerModel } from './register-model.ts';
 import { rules, type Quorums, type Rules } from './register-rules.ts';
 import { search, type SearchResult } from './search.ts';
+import { timestampQueryModel, type QueryRule } from './timestamp-query-model.ts';
 import { dotAt } from './timestamps.ts';
 import { transactionModel, type TransactionRule } from './transaction-model.ts';
 import { withHistory, type Version } from './versions.ts';
@@ -26,6 +38,9 @@ import { withHistory, type Version } from './versions.ts';
 export type Removal =
   | { readonly fault: string; readonly in: RegisterName; readonly overrides: Partial<Rules> }
   | { readonly fault: string; readonly in: TransactionName; readonly removed: TransactionRule }
+  | { readonly fault: string; readonly in: QueryName; readonly queryRule: QueryRule }
+  | { readonly fault: string; readonly in: OnePassName; readonly passRule: OnePassRule }
+  | { readonly fault: string; readonly in: CutName; readonly cutRule: ReadAtomicRule }
   | { readonly fault: string; readonly in: DirectCommitName; readonly without: DirectCommitRule };
 
 const unpromised = { promised: undefined } as const;
@@ -53,6 +68,11 @@ function writtenAt<Found extends Version | undefined>(version: Found, writtenMs:
 export function searchWithout(removal: Removal): SearchResult {
   if ('without' in removal)
     return search(directCommitModel(parseDirectCommits(directCommits[removal.in]), removal.without));
+  if ('queryRule' in removal)
+    return search(timestampQueryModel(parseQuery(queries[removal.in]), removal.queryRule));
+  if ('passRule' in removal)
+    return search(onePassModel(parseOnePass(onePasses[removal.in]), removal.passRule));
+  if ('cutRule' in removal) return search(readAtomicModel(parseCut(cuts[removal.in]), removal.cutRule));
   return 'overrides' in removal
     ? search(registerModel(parseRegister(registers[removal.in]), removal.overrides))
     : search(transactionModel(parseTransactions(transactions[removal.in]), removal.removed));
@@ -198,6 +218,26 @@ export const removals: readonly Removal[] = [
     fault: 'F6: the promise over a plain version is only in memory',
     in: 'first update',
     overrides: { promisesOnDisk: () => false },
+  },
+
+  { fault: 'Q1: a plain write asks no replica', in: 'query, read', queryRule: 'Q1 query' },
+  { fault: 'Q1: the query asks one replica too few', in: 'query, read', queryRule: 'Q1 quorum' },
+  {
+    fault: 'Q1: a write goes on although its clock cannot pass a version',
+    in: 'query, read',
+    queryRule: 'Q1 refusal',
+  },
+  {
+    fault: 'Q2: a write that has skipped the query becomes a plain write',
+    in: 'query, round',
+    queryRule: 'Q2 round',
+  },
+  { fault: 'Q3: a replica that is being rebuilt counts', in: 'query, lost disk', queryRule: 'Q3 intact' },
+  { fault: 'Q3: min(R, W) intact replicas are enough', in: 'query, read one', queryRule: 'Q3 count' },
+  {
+    fault: 'Q3: all replicas have answered, but the clocks in their replies are ignored',
+    in: 'query, two rebuilds',
+    queryRule: 'Q3 clock',
   },
 
   {
@@ -346,6 +386,15 @@ export const removals: readonly Removal[] = [
     removed: 'T6 abort',
   },
   { fault: 'T7: a reader of two keys reads each once', in: 'snapshot read', removed: 'T7' },
+  { fault: 'T8: the peer reads the keys one by one', in: 'pass, updates', passRule: 'T8 one step' },
+  { fault: 'T8: the coordinator held other versions before', in: 'pass, updates', passRule: 'T8 before' },
+  { fault: 'T8: the coordinator holds other versions afterwards', in: 'pass, updates', passRule: 'T8 after' },
+  { fault: 'T8: the two replicas are no quorum', in: 'pass, five', passRule: 'T8 quorum' },
+  { fault: 'T8: a version is an intent', in: 'pass, transaction', passRule: 'T8 intent' },
+  { fault: 'T9: no later pass checks a chosen version', in: 'cut, chain', cutRule: 'T9 check' },
+  { fault: 'T9: only the newest version of a history counts', in: 'cut, update', cutRule: 'T9 ancestors' },
+  { fault: 'T9: a short history counts as complete', in: 'cut, short history', cutRule: 'T9 short history' },
+  { fault: 'T9: an update forgets the last transaction', in: 'cut, update', cutRule: 'T9 inherited' },
 
   { fault: 'D1: a node needs no grant', in: 'direct, two coordinators', without: 'D1 grant' },
   {
