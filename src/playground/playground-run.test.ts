@@ -75,6 +75,12 @@ test('one of two buyers gets the last apple, by the votes of the replicas', asyn
   assert.ok(!flights('both put n1 stock/apples 0 | put n3 stock/apples 0').includes('vote'));
 });
 
+test('a replica that holds an intent shows it by name, and not by its bytes', async () => {
+  const steps = ['cluster 4 n=3 r=2 w=2 strict', 'intercept', 'transfer n1 alice bob 30', 'stabilize'];
+  const { nodes = [] } = (await watch(steps.join('\n'))).get('') ?? {};
+  assert.equal(nodes[0]?.copies.find(({ key }) => key === 'alice')?.value, 'intent');
+});
+
 test('a region has its own ring, and the link to it shows the replication lag [slow]', async () => {
   const steps = ['cluster 3 n=3 r=2 w=2', 'put n1 a 1', 'region us', 'partition n1 n2 n3 | us1 us2 us3'];
   const reports = await watch([...steps, 'put n1 a 2', 'sleep 3s', 'heal', 'sleep 10s'].join('\n'));
