@@ -12,7 +12,7 @@
 
 import { copyShort } from '../core/bytes/bytes.ts';
 import { Fingerprints, tokenWords } from '../core/record/fingerprint.ts';
-import { keyView, type KeyBytes, type TokenKey } from '../core/record/key-bytes.ts';
+import { copyKey, keyBytes, keyView, type KeyBytes, type TokenKey } from '../core/record/key-bytes.ts';
 import { replicaLimits } from './replica-limits.ts';
 import type { MaybePromise } from '../core/async/maybe-promise.ts';
 import type { StoredRecord } from '../core/record/record.ts';
@@ -55,8 +55,10 @@ export class ReplicaReads {
     const isHolding = !this.#options.store.commits.heldKeys.isEmpty;
     const waiting = isHolding ? this.#awaitHolds(keys.map(({ token }) => token)) : undefined;
     if (waiting === undefined) return this.storedRecords(keys, readOptions);
+    // The peers may answer the read meanwhile, and its request then releases the key.
+    const copies = keys.map((key): TokenKey => ({ ...keyBytes(copyKey(keyView(key))), token: key.token }));
     return waiting.then(async (withheld) => {
-      const stored = await this.storedRecords(keys, readOptions);
+      const stored = await this.storedRecords(copies, readOptions);
       const records = stored.records.map((record, index) => (withheld.has(index) ? undefined : record));
       return { ...stored, records, nonAuthoritativeIndexes: withheld.union(stored.nonAuthoritativeIndexes) };
     });

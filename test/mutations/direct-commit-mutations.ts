@@ -73,6 +73,14 @@ export const directCommitMutations: readonly Mutation[] = [
     tests: [commits],
   },
   {
+    name: 'direct-waiting-read-keeps-its-keys',
+    guarantee: 'D3: a read that waits for a commit may outlive its request',
+    file: 'src/node/replica-reads.ts',
+    find: 'await this.storedRecords(copies, readOptions);',
+    replace: 'await this.storedRecords(keys, readOptions);',
+    tests: [commits],
+  },
+  {
     name: 'direct-accept-is-whole',
     guarantee: 'D4: a peer stores all versions or none',
     file: 'src/storage/write/appender.ts',

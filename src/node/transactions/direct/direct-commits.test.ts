@@ -13,6 +13,7 @@ import {
   type SimHarness,
   type SimHarnessOptions,
 } from '../../../../test/support/node/sim-harness.ts';
+import { SimulatedRedis } from '../../../../test/support/redis/simulated-redis.ts';
 import type { NodeId } from '../../../core/config.ts';
 import type { Dot } from '../../../core/record/dot.ts';
 import { allTokens } from '../../../core/ring/token.ts';
@@ -302,6 +303,19 @@ test('two acceptances are acknowledged at once, but the coordinator answers no r
     await hangAfterLogging(harness);
     assert.equal((await transaction).kind, 'done');
     assert.equal(readText(await harness.node(1).get({ key: bytes('x'), r: 1 })), '0T');
+  }));
+
+test('the coordinator survives a GET that its peers answer while its own read still waits for the commit', () =>
+  withGrants(async (harness) => {
+    const { machine, node, world } = harness;
+    const client = new SimulatedRedis(world).connect(machine(1)) ?? assert.fail();
+    const transaction = append(node(1), 'T', ['x', 'y']);
+    await hangAfterLogging(harness);
+    assert.equal((await transaction).kind, 'done');
+    assert.equal(await client.call('GET x'), '0T');
+    machine(1).diskHang.end();
+    await world.sleep(second);
+    assert.equal(await client.call('GET y'), '0T');
   }));
 
 test('a hung disk on the coordinator delays a transaction only briefly', () =>
