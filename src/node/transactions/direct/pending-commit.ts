@@ -90,9 +90,8 @@ export class PendingCommit {
           );
       };
       inFlightWrites.begin(attempt.ballot.wallMs);
-      rpc.flushAfter(() =>
-        rpc.call(peers, { kind: 'commit', timeoutMs, entry: attempt.entry }, timeoutMs, onReply),
-      );
+      // The commits that one fsync has logged share a socket write at the end of this tick, and then an fsync on each peer.
+      rpc.call(peers, { kind: 'commit', timeoutMs, entry: attempt.entry }, timeoutMs, onReply);
     });
   }
 
