@@ -250,7 +250,7 @@ export class NodeProcess {
       cluster: clusterIdentity,
       checkSide: (member) =>
         checkSide(clusterFile.state, knownPeers, member) ??
-        checkAwaitedDisk(clusterFile.state?.record, member),
+        checkAwaitedDisk(clusterFile.state?.record, knownPeers, member),
       monotonicNow: () => clock.monotonicNow(),
       events: {
         onRolledBack: (reporterId, knownIncarnation) =>

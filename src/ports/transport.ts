@@ -73,8 +73,8 @@ export interface PeerAdmission {
   readonly cluster?: ClusterAdmission | undefined;
   /** Called when a listed node belongs to a cluster that has an id, and of which this node is no member. */
   onNotMember?(peer: NodeId): void;
-  /** Returns the reason to refuse a member whose data is from another side, or whose empty disk would replace an awaited one. */
-  readonly checkSide?: ((member: MemberIntroduction) => string | undefined) | undefined;
+  /** Returns the reason to refuse a member whose data is from another side, or whose empty or outdated disk would replace an awaited one. */
+  readonly checkSide?: ((member: MemberIntroduction & PeerInfo) => string | undefined) | undefined;
   /**
    * Returns the reason to refuse `peer`, or undefined to admit it. `isAlive` returns whether an incarnation is connected to this node and
    * was heard from recently.

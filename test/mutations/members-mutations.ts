@@ -15,8 +15,16 @@ export const membersMutations: readonly Mutation[] = [
     name: 'empty-disk-ends-the-wait',
     guarantee: 'an empty disk does not end the wait for the data of a removed member',
     file: 'src/node/members/awaited-disk.ts',
-    find: 'log.entries > 0',
-    replace: 'true',
+    find: '!isEmpty && !isOlder',
+    replace: 'log.entries === 0 || !isOlder',
+    tests: ['src/node/members/members.test.ts'],
+  },
+  {
+    name: 'older-disk-ends-the-wait',
+    guarantee: 'an older copy of its disk does not end the wait for the data of a removed member',
+    file: 'src/node/members/awaited-disk.ts',
+    find: '!isEmpty && !isOlder',
+    replace: '!isEmpty',
     tests: ['src/node/members/members.test.ts'],
   },
   {

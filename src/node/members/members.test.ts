@@ -330,14 +330,21 @@ test('writes that removed members acknowledged while they were cut off are hande
     await assert.rejects(harness.machine(4).start(), /was removed while it was cut off, and has handed over/);
   }));
 
-/** Nodes 4 and 5 boot without their volumes, for longer than tombstones are kept, and then with them. */
-async function bootOnEmptyDisks(harness: SimHarness, meanwhile?: () => Promise<void>): Promise<void> {
+type Machine = ReturnType<SimHarness['machine']>;
+const emptyDisk = (machine: Machine): void => machine.replaceDisk();
+
+/** Nodes 4 and 5 boot on other disks, for longer than tombstones are kept, and then on their own volumes. */
+async function bootOnOtherDisks(
+  harness: SimHarness,
+  swapDisk: (machine: Machine) => void,
+  meanwhile?: () => Promise<void>,
+): Promise<void> {
   const machines = [4, 5].map((number) => harness.machine(number));
   for (const machine of machines) kill(machine);
   const volumes = machines.map((machine) => ({ machine, volume: machine.snapshotDisk() }));
   harness.cluster.network.heal();
   for (const machine of machines) {
-    machine.replaceDisk();
+    swapDisk(machine);
     harness.cluster.start(machine);
   }
   await harness.world.sleep(5 * second);
@@ -353,7 +360,7 @@ async function bootOnEmptyDisks(harness: SimHarness, meanwhile?: () => Promise<v
 test('an empty disk does not end the wait for the data of a removed member', () =>
   withSimCluster({ quorumMode: 'sloppy', nodes: 5, timing: fastFloors }, async (harness) => {
     await removeCutOff(harness);
-    await bootOnEmptyDisks(harness, async () => {
+    await bootOnOtherDisks(harness, emptyDisk, async () => {
       const joining = harness.node(1).members.join([newMember(4)]);
       await assert.rejects(joining, /n4 was removed, .* "mini-dynamo remove n4"/);
     });
@@ -363,9 +370,32 @@ test('an empty disk does not end the wait for the data of a removed member', () 
 test('an empty disk does not take the place of a member whose removal has begun [slow]', () =>
   withSimCluster({ quorumMode: 'sloppy', nodes: 5, timing: fastFloors }, async (harness) => {
     await stageCutOff(harness);
-    await bootOnEmptyDisks(harness, () => apply(harness, 1, true));
+    await bootOnOtherDisks(harness, emptyDisk, () => apply(harness, 1, true));
     await assertAllFound(harness, [1]);
   }));
+
+for (const hasNewMember of [false, true]) {
+  test(`an older copy of its disk does not end the wait for a removed member${hasNewMember ? ', which a new member has never met [slow]' : ''}`, () =>
+    withSimCluster({ quorumMode: 'sloppy', nodes: 5, timing: fastFloors }, async (harness) => {
+      const writeOtherKeys = async (): Promise<void> => {
+        for (let index = keys; index < keys + 20; index++)
+          await harness.node(1).put({ key: keyOf(index), value: someValue });
+        await harness.world.sleep(2 * second);
+      };
+      await writeOtherKeys();
+      const machines = [4, 5].map((number) => harness.machine(number));
+      const copies = new Map(machines.map((machine) => [machine, machine.snapshotDisk()]));
+      await writeOtherKeys();
+      await stageCutOff(harness);
+      for (const machine of machines) kill(machine);
+      if (hasNewMember) await join(harness, 6);
+      await apply(harness, 1, true);
+      await bootOnOtherDisks(harness, (machine) =>
+        machine.rollBackDisk(copies.get(machine) ?? assert.fail()),
+      );
+      await assertAllFound(harness, [1]);
+    }));
+}
 
 /** Node 3 is cut off, and is removed although some writes exist only there. */
 async function removeOnlyReplica(harness: SimHarness): Promise<void> {
@@ -389,7 +419,7 @@ test('a removed member hands over old data, even if none of its replicas is left
     await assertAllFound(harness, [1, 2]);
   }));
 
-test('a removed member with an old disk exits, and creates no versions of the record', () =>
+test('a removed member with an old disk creates no versions of the record, and exits once the wait is ended', () =>
   withSimCluster(oneReplica, async (harness) => {
     await writeAll(harness, 1);
     const old = harness.machine(3).snapshotDisk();
@@ -401,8 +431,10 @@ test('a removed member with an old disk exits, and creates no versions of the re
     harness.machine(3).rollBackDisk(old);
     harness.cluster.start(harness.machine(3));
     harness.cluster.network.heal();
+    await harness.world.sleep(10 * second);
+    assert.equal(harness.node(1).members.record.version, version);
+    await harness.node(1).members.wish(new Map([[id(3), { go: 'remove' }]]));
     await until(harness, () => !harness.machine(3).isRunning);
-    // A new version of the record shows that the members no longer wait for the removed member.
     assert.equal(harness.node(1).members.record.version, version + 1);
   }));
 
