@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { Redis } from 'ioredis';
@@ -53,7 +53,7 @@ async function writeAllTypes(redis: Redis): Promise<void> {
     ...names.slice(0, 8_500).map((name) => name.slice(1)),
   );
   for (const name of names.slice(0, 6_000)) writes.xadd('stream', '*', 'f', name);
-  writes.xadd('stream', '*', ...pairs).xgroup('CREATE', 'stream', 'g', 0);
+  writes.xadd('stream', '*', ...pairs.slice(0, 7_800)).xgroup('CREATE', 'stream', 'g', 0);
   await writes.xreadgroup('GROUP', 'g', 'ada', 'COUNT', 2, 'STREAMS', 'stream', '>').exec();
 }
 
@@ -167,6 +167,47 @@ test('files between Redis and a cluster', { skip: withoutReferenceRedis() }, asy
       }
     },
   );
+
+  await t.test('a rollback reports each kind of write that its user may not run', async (context) => {
+    const file = await exportFile('--db=2:3');
+    const server = await startServer(context);
+    for (const command of 'del rpush sadd zadd hset hpexpireat xadd xsetid xgroup|createconsumer xclaim xtrim'.split(
+      ' ',
+    )) {
+      await server.call('ACL', 'SETUSER', 'default', '+@all', `-${command}`);
+      assert.match(pipeInto(server, file), /errors: [1-9]/, command);
+    }
+  });
+
+  await t.test('a server that cannot be asked for permissions reports them too', async (context) => {
+    const file = await exportFile('--db=2:3', '--prefix=list', '--prefix=set', '--prefix=zset');
+    // Redis 6 lacks this function.
+    writeFileSync(file, readFileSync(file, 'latin1').replaceAll('acl_check_cmd', 'unknown_field'), 'latin1');
+    const server = await startServer(context);
+    for (const command of ['del', 'rpush', 'sadd', 'zadd']) {
+      await server.call('ACL', 'SETUSER', 'default', '+@all', `-${command}`);
+      assert.match(pipeInto(server, file), /errors: [1-9]/, command);
+    }
+    await server.call('ACL', 'SETUSER', 'default', '+@all');
+    assert.match(pipeInto(server, file), /errors: 0/);
+    await server.select(2);
+    assert.deepEqual((await server.keys('*')).toSorted(), ['list', 'set', 'zset']);
+  });
+
+  await t.test('a stream entry that no script can add is exported only for database 0', async (context) => {
+    const fields = Array.from({ length: 9_000 }, String);
+    await cluster
+      .pipeline()
+      .select(7)
+      .xadd('wide', '*', ...fields)
+      .exec();
+    const { code, stderr } = await run('export', join(nodes.folder, 'wide.resp'), '--format=resp', '--db=7');
+    assert.equal(code, 1);
+    assert.match(stderr, /"wide" in database 7 has an entry with over 3,900 fields/);
+    const server = await startServer(context);
+    assert.match(pipeInto(server, await exportFile('--db=0:7')), /errors: 0/);
+    assert.deepEqual((await server.xrange('wide', '-', '+'))[0]?.[1], fields);
+  });
 
   await t.test('an import of such a file writes the keys, and is still refused the flush', async () => {
     await cluster.pipeline().select(2).set('stays', 1).exec();

@@ -152,6 +152,21 @@ test('once a file may have left database 0, each write is a script that selects 
   assert.equal(listCommands(new CommandWriter({ isResumed: true }), ['a']), 'SELECT EVAL');
 });
 
+test('a guarded transaction is followed by one permission check for each kind of command', () => {
+  const writer = new CommandWriter();
+  const parts = [...splitIntoChunks(new List(Array.from({ length: 12_000 }, () => 'job')))];
+  const commands = parts.map(({ start, ...part }, index) =>
+    writer.encode({
+      key: Buffer.from('@db3/k'),
+      ...part,
+      firstIndex: start,
+      isLast: index === parts.length - 1,
+    }),
+  );
+  const [, checks = ''] = commands.join('').split('\r\nEXEC\r\n');
+  assert.deepEqual(checks.match(/(?<=\n)[A-Z]+(?=\r)/g), ['EVAL', 'DEL', 'EVAL', 'RPUSH']);
+});
+
 test('function libraries become the commands that load them', async (t) => {
   const harness = await startRedisHarness(t);
   const code = "#!lua name=limits\nredis.register_function('one', function() return 1 end)";

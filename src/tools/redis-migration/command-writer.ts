@@ -21,7 +21,7 @@ import { minStreamId, formatStreamId, type StreamId } from '../../values/streams
 import type { BinaryText } from '../../values/text-codec.ts';
 import type { ExportedPart } from '../expired-field-filter.ts';
 import { fieldArgs, groupByExpiry } from './field-args.ts';
-import { guardWrite } from './guarded-write.ts';
+import { guardWrite, PermissionChecks } from './guarded-write.ts';
 import { encodeCommand, type Arg } from './resp.ts';
 
 /** Maximum collection elements per command. */
@@ -40,6 +40,7 @@ export class CommandWriter {
   #database: number | undefined;
   /** Whether a refused `SELECT` could leave the connection in the wrong database. */
   #needsGuards: boolean;
+  readonly #permissionChecks = new PermissionChecks();
   /**
    * The consumer groups and counters of each large stream that is being exported in parts. This metadata is kept until the stream's last
    * part arrives.
@@ -53,7 +54,7 @@ export class CommandWriter {
 
   /**
    * Returns the commands that create a key, or a part of it. Keys that belong to no Redis database produce no commands, except for the key
-   * that stores the function libraries. Throws `StoreError` if Redis cannot represent the key.
+   * that stores the function libraries. Throws `StoreError` if Redis cannot represent the key, and `CommandFailure` if it cannot be guarded.
    */
   encode(part: ExportedPart): Buffer {
     const { key: storedKey, value, contentType = '', expiresAtMs = 0, firstIndex = 0, isLast } = part;
@@ -86,12 +87,15 @@ export class CommandWriter {
     this.#database = database.index;
     this.#needsGuards ||= database.index !== 0;
     const target = { database: database.index, key };
+    const writes = this.#needsGuards ? commands.flatMap((command) => guardWrite(command, target)) : commands;
+    if (this.#needsGuards && isTransaction)
+      for (const command of commands) this.#permissionChecks.add(command, target);
     return Buffer.concat(
       [
         ...select,
         ...(isTransaction && firstIndex === 0 ? [['MULTI']] : []),
-        ...(this.#needsGuards ? commands.flatMap((command) => guardWrite(command, target)) : commands),
-        ...(isTransaction && isLast ? [['EXEC']] : []),
+        ...writes,
+        ...(isTransaction && isLast ? [['EXEC'], ...this.#permissionChecks.take()] : []),
       ].map(encodeCommand),
     );
   }
