@@ -102,31 +102,39 @@ class Move {
     return runCommand([...this.#formatCommand(source), '--check']);
   }
 
-  /** Stops the application and each `follow`, and compares the cluster with the real replicas. */
-  async cutOver(writer: RandomWriter): Promise<void> {
+  /**
+   * Stops the application and each `follow`, and compares the cluster with the real replicas. `masters` has the master of each source that is
+   * a replica.
+   */
+  async cutOver(writer: RandomWriter, masters = new Map<TestServer, TestServer>()): Promise<void> {
     await writer.writeMore();
     await writer[Symbol.asyncDispose]();
     const expected = new Map<string, string>();
     for (const [source, replica] of this.#replicas) {
-      await this.#stopFollowing(source);
-      const offset = await fetchOffset(source);
-      await until(async () => (await fetchOffset(replica)) >= offset);
+      const master = masters.get(source);
+      if (master !== undefined) await waitForOffset(source, master);
+      const { code, stdout, stderr } = await this.#stopFollowing(source);
+      const verdict =
+        master === undefined ? /has caught up/ : /The server is a replica of .* that master\.$/m;
+      assert.match(stdout + stderr, verdict);
+      assert.equal(code, master === undefined ? 0 : 1);
+      await waitForOffset(replica, source);
       for (const [name, content] of await readAll(replica)) expected.set(name, content);
     }
     assert.ok(expected.size > 100, `only ${expected.size} keys were written`);
     assert.deepEqual(await readAll(this.#node), expected);
     for (const { code, stdout, stderr } of await Promise.all(
-      this.#replicas.keys().map((each) => this.check(each)),
+      this.#replicas.keys().map((source) => this.check(masters.get(source) ?? source)),
     ))
       assert.equal(code, 0, stdout + stderr);
   }
 
   /** On a busy machine the confirmation can time out. The operator then runs the same command again. */
-  async #stopFollowing(source: TestServer): Promise<void> {
-    let result = await this.#followers.get(source)?.interrupt();
-    for (let attempt = 0; attempt < 3 && result?.stderr.includes('has not confirmed') === true; attempt++)
+  async #stopFollowing(source: TestServer): Promise<CommandResult> {
+    let result = await (this.#followers.get(source) ?? assert.fail()).interrupt();
+    for (let attempt = 0; attempt < 3 && result.stderr.includes('has not confirmed'); attempt++)
       result = await (await this.follow(source)).interrupt();
-    assert.match(result?.stdout ?? '', /has caught up/, result?.stderr);
+    return result;
   }
 
   #formatCommand({ port }: TestServer): readonly string[] {
@@ -136,6 +144,11 @@ class Move {
 
 async function fetchOffset({ call }: TestServer): Promise<number> {
   return parseInfo(String(await call('INFO replication'))).offset;
+}
+
+async function waitForOffset(replica: TestServer, master: TestServer): Promise<void> {
+  const offset = await fetchOffset(master);
+  await until(async () => (await fetchOffset(replica)) >= offset);
 }
 
 /** The type and value of each key, and whether it expires. It shares no code with `follow --check`, which could make the same mistake. */
@@ -194,7 +207,23 @@ const scenarios: Readonly<Record<string, (move: Move) => Promise<void>>> = {
     await move.follow(replica);
     await writer.writeMore();
     writer.databases = databases;
-    await move.cutOver(writer);
+    await move.cutOver(writer, new Map([[replica, master]]));
+  },
+
+  'a replica whose master has a write that it lacks, although its link is up': async (move) => {
+    const master = await move.redis.startMaster();
+    const replica = await move.redis.startReplica(master);
+    await master.call('SET balance 100');
+    await waitForOffset(replica, master);
+    const follower = await move.follow(replica);
+    // A paused replica serves reads, but applies nothing from its master.
+    await replica.call('CLIENT PAUSE 600000 WRITE');
+    await master.call('SET balance 40');
+    for (const { code, stderr } of [await follower.interrupt(), await move.check(replica)]) {
+      assert.equal(code, 1);
+      assert.match(stderr, new RegExp(`is a replica of 127.0.0.1:${master.port},`));
+    }
+    await replica.call('CLIENT UNPAUSE');
   },
 
   'a replica that loses its master for a while': async (move) => {
@@ -212,7 +241,7 @@ const scenarios: Readonly<Record<string, (move: Move) => Promise<void>>> = {
     await replica.client.callOrThrow('CONFIG', 'SET', 'masterauth', '');
     await waitForLink(replica);
     await move.follow(replica);
-    await move.cutOver(writer);
+    await move.cutOver(writer, new Map([[replica, master]]));
   },
 
   'a busy server': async (move) => {
@@ -245,7 +274,7 @@ const scenarios: Readonly<Record<string, (move: Move) => Promise<void>>> = {
       'missing.json',
     ]);
     assert.deepEqual((JSON.parse(stdout) as { readonly unread: unknown }).unread, []);
-    await move.cutOver(writer);
+    await move.cutOver(writer, new Map([[replica, first]]));
   },
 
   'a shard that fails over': async (move) => {
@@ -255,7 +284,7 @@ const scenarios: Readonly<Record<string, (move: Move) => Promise<void>>> = {
     await replica.call('CLUSTER FAILOVER');
     await waitForLink(first);
     await writer.writeMore();
-    await move.cutOver(writer);
+    await move.cutOver(writer, new Map([[first, replica]]));
   },
 
   'a slot that migrates, which ends follow on both shards until it runs again': async (move) => {

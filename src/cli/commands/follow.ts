@@ -14,7 +14,7 @@ import { printDiagnostic } from '../../program/terminal.ts';
 import { runLongTask, type LongTask } from '../../tools/long-task.ts';
 import { CheckpointStore } from '../../tools/redis-migration/checkpoint-store.ts';
 import { listCollisions } from '../../tools/redis-migration/collisions.ts';
-import { judgeFollow } from '../../tools/redis-migration/follow-verdict.ts';
+import { judgeCheck, judgeFollow } from '../../tools/redis-migration/follow-verdict.ts';
 import { KeyScope, type ScopeOptions } from '../../tools/redis-migration/key-scope.ts';
 import { KeySource } from '../../tools/redis-migration/key-source.ts';
 import type { MigrationPlan } from '../../tools/redis-migration/plan/migration-plan.ts';
@@ -80,7 +80,7 @@ export const followCommand = withExamples(
     )
     .option(
       '--skip',
-      'exit 0 even if some keys differ or could not be written, or the plan has findings; go on after a command that crosses the scope',
+      'exit 0 even if some keys differ or could not be compared or written, or the plan has findings; go on after a command that crosses the scope',
     )
     .option('--allow-empty', 'accept a --prefix that matches no key of the server')
     .option('--folder <folder>', 'temporary folder for the RDB snapshot of the server', tmpdir())
@@ -181,7 +181,7 @@ async function followServer(
     allowsCrossing: skips,
   });
   const { copiedCount, deletedCount, refused, extraCount, shard } = result;
-  const { isCaughtUp, isSuccess, problems } = judgeFollow(result, { skips });
+  const { isCaughtUp, ...verdict } = judgeFollow(result, { skips });
   const counts = `${copiedCount} keys copied${deletedCount === 0 ? '' : `, ${deletedCount} deleted`}.`;
   printText(options, isCaughtUp ? `${counts} The cluster has caught up with the server.` : counts);
   if (shard !== undefined) printText(options, describeShard(shard));
@@ -194,6 +194,10 @@ async function followServer(
     shard: toShardJson(shard),
   });
   for (const [keyId, reason] of refused) printDiagnostic(`${formatKeyId(keyId)}: ${reason}`);
+  reportProblems(verdict);
+}
+
+function reportProblems({ isSuccess, problems }: ReturnType<typeof judgeCheck>): void {
   if (!isSuccess) throw new CommandFailure(problems.join(' '));
   if (problems.length > 0) printDiagnostic(problems.join(' '));
 }
@@ -212,16 +216,20 @@ async function check(task: LongTask, source: RedisServer, options: FollowCommand
     differences.push({ ...toKeyJson(key), reason });
     printText(options, `${formatKey(key)}: ${reason}`);
   };
-  const { equal, different, inconclusive } = await compareStores({ server, cluster, task, onDifference });
-  const busyNote =
-    inconclusive === 0
-      ? ''
-      : ` ${inconclusive} keys kept changing during the comparison: check again when the server is idle.`;
+  const comparison = await compareStores({ server, cluster, task, onDifference });
+  const { equal, different, inconclusive, replicaOf = null } = comparison;
+  const busyNote = inconclusive === 0 ? '' : ` ${inconclusive} keys kept changing during the comparison.`;
   printText(options, `${equal} keys are equal, ${different} differ.${busyNote}`);
   if (shard !== undefined) printText(options, describeShard(shard));
-  printJson(options, { equal, different, inconclusive, differences, shard: toShardJson(shard) });
-  if (different > 0 && options.skip !== true)
-    throw new CommandFailure('The data in the cluster differs from the data on the server.');
+  printJson(options, {
+    equal,
+    different,
+    inconclusive,
+    differences,
+    shard: toShardJson(shard),
+    replica_of: replicaOf,
+  });
+  reportProblems(judgeCheck(comparison, { skips: options.skip === true }));
 }
 
 function withCertificates(

@@ -113,7 +113,7 @@ function formatSource(plan: MigrationPlan): readonly string[] {
     ...formatSection(
       'The server is a replica of',
       replicaOf === undefined ? [] : [replicaOf],
-      "It does not count all of its master's commands, and has its own settings. Run the plan for the master too.",
+      "It does not count all of its master's commands, and has its own settings. Run the plan and the last --check for the master too.",
     ),
     ...formatSection(
       'The server forbids replication with this login',

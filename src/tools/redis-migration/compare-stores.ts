@@ -17,6 +17,7 @@ import { forEachConcurrently } from '../retrying-client.ts';
 import type { KeyVersion } from '../version-writer.ts';
 import { findShard, type Shard } from './cluster-shard.ts';
 import type { DatabaseClients } from './database-clients.ts';
+import { saveCheckResult } from './failed-check.ts';
 import { KeySource } from './key-source.ts';
 import { scanClusterKeys, scanServerKeys } from './scan-keys.ts';
 import type { NodeClients } from './node-clients.ts';
@@ -38,6 +39,8 @@ export interface Comparison {
   readonly different: number;
   /** The number of keys whose comparison is inconclusive: they never matched, but they kept changing on the server. */
   readonly inconclusive: number;
+  /** Present if the server is a replica: the address of its master, whose last writes it may lack. */
+  readonly replicaOf?: string;
 }
 
 export interface CompareOptions {
@@ -78,10 +81,11 @@ export function findComparedShard(server: DatabaseClients): Promise<Shard | unde
   });
 }
 
+/** Compares all keys, and tells the follower whether any differ (failed-check.ts). */
 export async function compareStores(options: CompareOptions): Promise<Comparison> {
   const { server, cluster, task, onDifference, pausesMs = defaultPausesMs } = options;
   const stores = { source: new KeySource(server), cluster };
-  await checkSource(server);
+  const formerMaster = await checkSource(server);
   const keyCounts = await withRetries(() => stores.source.fetchKeyCounts());
   const totalCount = [...keyCounts.values()].reduce((sum, keys) => sum + keys, 1);
   let comparedCount = 0;
@@ -114,17 +118,24 @@ export async function compareStores(options: CompareOptions): Promise<Comparison
       if (!(await compareAndRecord(mismatch, stores))) mismatches.push(mismatch);
     });
   }
-  await checkSource(server);
+  const replicaOf = (await checkSource(server)) ?? formerMaster;
   const different = mismatches.filter(({ observedStates }) => observedStates.length <= pausesMs.length / 2);
   for (const { key, difference } of different) onDifference(key, difference);
   const inconclusive = mismatches.length - different.length;
-  return { equal: comparedCount - mismatches.length, different: different.length, inconclusive };
+  // Keys that keep changing are usual on a busy server, and are no reason for a full sync.
+  if (different.length > 0 || inconclusive === 0)
+    await saveCheckResult({ server, node: cluster }, { isFailed: different.length > 0 });
+  const equal = comparedCount - mismatches.length;
+  return { equal, different: different.length, inconclusive, ...(replicaOf !== undefined && { replicaOf }) };
 }
 
-/** Equal keys prove nothing on a replica that has lost its master, and the keys of a slot that changes hands may be compared by no shard. */
-async function checkSource(server: DatabaseClients): Promise<void> {
+/**
+ * Throws on a replica that has lost its master, and if a slot has changed hands, since no shard may compare its keys. Returns
+ * `ServerState.replicaOf`.
+ */
+async function checkSource(server: DatabaseClients): Promise<string | undefined> {
   await withRetries(() => server.checkSlots());
-  await server.fetchReplicationState();
+  return (await server.fetchReplicationState()).replicaOf;
 }
 
 /** `none`: the cluster lacks the key, or it belongs to another shard. `extra`: the server lacks the key. */

@@ -1,5 +1,11 @@
-/** Decides what `follow` reports when it ends. Its text, its JSON and its exit code all come from this one verdict. */
+/**
+ * Decides what `follow` and `follow --check` report when they end.
+ *
+ * Neither succeeds on a replica. A replica does not know how far it lags, and reports its link as up for a minute after its master has become
+ * unreachable. Its master is not asked: from this machine, the address may lead to another server, which would get the password.
+ */
 
+import type { Comparison } from './compare-stores.ts';
 import type { FollowResult } from './follower.ts';
 
 export interface FollowVerdict {
@@ -18,17 +24,24 @@ export function judgeFollow(
   {
     isSynced,
     isConfirmed,
+    replicaOf,
+    hasFailedCheck,
     refused,
     lost,
     extraCount,
-  }: Pick<FollowResult, 'isSynced' | 'isConfirmed' | 'refused' | 'lost' | 'extraCount'>,
+  }: Omit<FollowResult, 'copiedCount' | 'deletedCount' | 'shard'>,
   { skips }: { readonly skips: boolean },
 ): FollowVerdict {
-  const checks: readonly (readonly [hasFailed: boolean, problem: string])[] = [
+  const problems = listProblems([
     [!isSynced, 'Interrupted before all keys were copied. Run the same command to resume or start over.'],
     [
       isSynced && !isConfirmed,
       'The server has not confirmed its last write, so writes may be missing. Run the same command once the server responds, and, if it is a replica, hears from its master.',
+    ],
+    [replicaOf !== undefined, describeReplica(replicaOf)],
+    [
+      hasFailedCheck,
+      'The last --check has found differing keys. Run the same command to copy all keys again.',
     ],
     [
       lost.length > 0,
@@ -36,8 +49,37 @@ export function judgeFollow(
     ],
     [refused.size > 0, `${refused.size} keys could not be written.`],
     [extraCount > 0, `${extraCount} keys exist in the cluster but not on the server.`],
-  ];
-  const problems = checks.filter(([hasFailed]) => hasFailed).map(([, problem]) => problem);
-  const isSuccess = isSynced && isConfirmed && (skips || problems.length === 0);
-  return { isCaughtUp: isSuccess && lost.length + refused.size === 0, isSuccess, problems };
+  ]);
+  const isSuccess = isSynced && isConfirmed && replicaOf === undefined && (skips || problems.length === 0);
+  return {
+    isCaughtUp: isSuccess && !hasFailedCheck && lost.length + refused.size === 0,
+    isSuccess,
+    problems,
+  };
+}
+
+/** `skips` covers the keys that differ or could not be compared, but not a replica. */
+export function judgeCheck(
+  { different, inconclusive, replicaOf }: Omit<Comparison, 'equal'>,
+  { skips }: { readonly skips: boolean },
+): Omit<FollowVerdict, 'isCaughtUp'> {
+  const problems = listProblems([
+    [
+      different > 0,
+      'The data in the cluster differs from the data on the server. The next run of follow copies all keys again.',
+    ],
+    [inconclusive > 0, 'Keys that kept changing could not be compared. Check again when the server is idle.'],
+    [replicaOf !== undefined, describeReplica(replicaOf)],
+  ]);
+  return { isSuccess: replicaOf === undefined && (skips || problems.length === 0), problems };
+}
+
+function listProblems(
+  checks: readonly (readonly [hasFailed: boolean, problem: string])[],
+): readonly string[] {
+  return checks.filter(([hasFailed]) => hasFailed).map(([, problem]) => problem);
+}
+
+function describeReplica(master = ''): string {
+  return `The server is a replica of ${master}, and may lack its last writes. Cut over only after --check has passed against that master.`;
 }

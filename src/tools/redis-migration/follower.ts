@@ -31,6 +31,7 @@ import {
 import { Copier } from './copier.ts';
 import { DatabaseClients } from './database-clients.ts';
 import { ExtraKeyFinder } from './extra-keys.ts';
+import { hasFailedCheck, saveCheckResult } from './failed-check.ts';
 import { fetchLibraries } from './function-libraries.ts';
 import { KeyScope } from './key-scope.ts';
 import { KeySource } from './key-source.ts';
@@ -63,8 +64,6 @@ const saveIntervalMs = 1_000;
  * reported as lag, instead of `0.0 s behind`.
  */
 const unresponsiveAfterMs = 3_000;
-/** How long to wait for a heartbeat from the master of a replica. By default, a master sends one every ten seconds. */
-const heartbeatTimeoutMs = 30_000;
 /** If the cluster rejects more keys than this, the saved position is marked as invalid, and a restart needs a full sync. */
 const refusedKeysMax = 1_000;
 /** The server is assumed to have lost data if, after a reconnect, its key count is below this fraction of the previous count. */
@@ -99,6 +98,10 @@ export interface FollowResult {
   readonly isSynced: boolean;
   /** Whether the server has confirmed, after the interruption, that it had no other changes than those received. */
   readonly isConfirmed: boolean;
+  /** If the server is a replica, the address of its master, whose last writes it may lack. */
+  readonly replicaOf: string | undefined;
+  /** Whether a comparison has found differing keys since the last full sync (failed-check.ts). */
+  readonly hasFailedCheck: boolean;
   /** Present if the server is one shard of a Redis Cluster. */
   readonly shard?: Shard;
 }
@@ -134,6 +137,8 @@ class Follower {
   #resumePosition: FollowerCheckpoint | undefined;
   /** The sampled keys that were missing from the cluster when the saved position was read. Undefined before that read. */
   #missingKeys: readonly RedisKey[] | undefined;
+  /** Whether a failed comparison was marked when the saved position was read, and no full sync has started since. */
+  #needsRecopy = false;
   #settledTracker = new SettledOffsetTracker();
   /** Whether the initial sync is complete: the snapshot was loaded, or replication resumed from a saved position. */
   #isInitialSyncDone = false;
@@ -153,9 +158,8 @@ class Follower {
   #shard: Shard | undefined;
   /** The `ShardSlots.id` of the server. */
   #slots = '';
-  #isServerReplica = false;
-  /** The number of `PING` commands in the stream. Only a master sends them, and replicas pass them on. */
-  #heartbeatCount = 0;
+  /** The address of the server's master at the last poll. */
+  #replicaOf: string | undefined;
   /** The last time at which the follower was caught up with the server. */
   #caughtUpAtMs = 0;
   /** The server's key count at `#caughtUpAtMs`. */
@@ -213,6 +217,8 @@ class Follower {
         lost: (lost ?? []).map(formatKey),
         isSynced,
         isConfirmed,
+        replicaOf: this.#replicaOf,
+        hasFailedCheck: isSynced && isConfirmed && (await hasFailedCheck(this.#clients)),
         ...(this.#shard !== undefined && { shard: this.#shard }),
       };
     } finally {
@@ -233,23 +239,7 @@ class Follower {
   /** Reads the changes that the server has made so far. Returns false if that fails, so that some changes may be missing. */
   async #readLastChanges(): Promise<boolean> {
     if (!this.#isInitialSyncDone || this.#unresponsiveMs > 0) return false;
-    if (!(await Promise.race([this.#pollServer(), sleep(unresponsiveAfterMs, false, { ref: false })])))
-      return false;
-    return !this.#isServerReplica || (await this.#waitForHeartbeat());
-  }
-
-  /**
-   * A replica reports its link as up for a minute after its master has become unreachable. Only a new heartbeat, which follows the master's
-   * earlier writes in the stream, shows that the link works. Returns false if none arrives.
-   */
-  async #waitForHeartbeat(): Promise<boolean> {
-    printDiagnostic("The server is a replica: waiting for its master's next heartbeat.");
-    const [count, deadlineMs] = [this.#heartbeatCount, performance.now() + heartbeatTimeoutMs];
-    while (this.#heartbeatCount === count) {
-      if (this.#unresponsiveMs > 0 || performance.now() > deadlineMs) return false;
-      await sleep(pollIntervalMs);
-    }
-    return true;
+    return await Promise.race([this.#pollServer(), sleep(unresponsiveAfterMs, false, { ref: false })]);
   }
 
   /**
@@ -321,7 +311,7 @@ class Follower {
     const { server } = this.#clients;
     this.#slots = (await server.getSlots()).id;
     if (this.#missingKeys === undefined) await this.#readCheckpoint();
-    const savedPosition = this.#resumePosition?.slots === this.#slots ? this.#resumePosition : undefined;
+    const savedPosition = this.#findResumeObstacle() === undefined ? this.#resumePosition : undefined;
     const position = this.#isInitialSyncDone ? this.#position : savedPosition;
     using replication = await ReplicationClient.open(
       this.#options.server,
@@ -367,7 +357,15 @@ class Follower {
       this.#resumePosition = position;
     this.#settledTracker = new SettledOffsetTracker(position?.settled);
     this.#serverKeyCount = position?.keys ?? 0;
+    this.#needsRecopy = await hasFailedCheck(this.#clients);
     this.#missingKeys = missing;
+  }
+
+  /** The reason not to ask the server for the changes since `#resumePosition`. */
+  #findResumeObstacle(): string | undefined {
+    if (this.#needsRecopy) return 'The last --check has found differing keys';
+    if (this.#resumePosition?.slots === this.#slots) return undefined;
+    return 'The saved position is from before a resharding or an upgrade';
   }
 
   /** Returns a sample of keys from each database of the server. For a small database, the sample is all of its keys. */
@@ -415,11 +413,9 @@ class Follower {
     if (this.#isInitialSyncDone) this.#resumePosition = this.#copiedPosition;
     const resumePosition = this.#resumePosition;
     if (resumePosition !== undefined) {
-      printDiagnostic(
-        resumePosition.slots === this.#slots
-          ? 'The server no longer has all changes since the saved position: starting a full sync.'
-          : 'The saved position is from before a resharding or an upgrade: starting a full sync.',
-      );
+      const reason =
+        this.#findResumeObstacle() ?? 'The server no longer has all changes since the saved position';
+      printDiagnostic(`${reason}: starting a full sync.`);
       await this.#checkRollback(resumePosition, replication.state);
       await this.#checkKeyCount(resumePosition, replication.state);
     }
@@ -428,7 +424,7 @@ class Follower {
     await using snapshot = await SpooledSnapshot.receive(await replication.receiveSnapshot(), this.#options);
     const database = await readStreamDatabase(new IncrementalReader(snapshot.chunks()));
     // A master starts its stream with a `SELECT`.
-    if (database === undefined && replication.state.isReplica)
+    if (database === undefined && replication.state.replicaOf !== undefined)
       throw new CommandFailure(
         `${this.#serverName} is a replica, and its snapshot does not name the database of the next changes. Follow its master instead.`,
       );
@@ -447,7 +443,8 @@ class Follower {
     this.#resumePosition = undefined;
     await this.#saveTask;
     await this.#checkpointStore.replace(this.#buildCheckpoint());
-    [this.#isLoading, this.#hasWritten] = [true, true];
+    await saveCheckResult(this.#clients, { isFailed: false });
+    [this.#isLoading, this.#hasWritten, this.#needsRecopy] = [true, true, false];
     this.#settledTracker = new SettledOffsetTracker();
     this.#serverKeyCount = countKeys(scope.toClusterCounts(replication.state.keyCounts));
     for (const key of extraKeys) copier.pendingKeys.add(key, startPosition);
@@ -548,7 +545,6 @@ class Follower {
       const { position } = replication;
       for (const effect of effects) this.#queue(restrictToScope(effect, scope), position.offset);
       this.#position = { ...position, database: resolver.database };
-      if (name === 'ping') this.#heartbeatCount++;
     }
   }
 
@@ -571,8 +567,8 @@ class Follower {
     // Wait one tick, so that concurrent callers share a single `INFO` request.
     await yieldToEventLoop();
     this.#catchUpTask = undefined;
-    const { replicationId, offset, isReplica } = await this.#clients.server.fetchReplicationState();
-    this.#isServerReplica = isReplica;
+    const { replicationId, offset, replicaOf } = await this.#clients.server.fetchReplicationState();
+    this.#replicaOf = replicaOf;
     // Offsets of different ids are not comparable. A server that changes its id disconnects its replicas.
     if (replicationId !== this.#position.id)
       throw new ConnectionLostError(`${this.#serverName} has a new replication id.`);

@@ -55,9 +55,11 @@ export class OwnershipLog {
 
   async load(): Promise<void> {
     this.#owned = new KeyHashSet();
-    this.#firstChunk = this.#lastChunk = Number((await this.#read(this.#name))?.toString() ?? 0);
+    this.#firstChunk = this.#lastChunk = Number(
+      (await readFollowerState(this.#clients, this.#name))?.toString() ?? 0,
+    );
     for (let index = this.#firstChunk; ; index++) {
-      const chunk = await this.#read(`${this.#name}/${index}`);
+      const chunk = await readFollowerState(this.#clients, `${this.#name}/${index}`);
       if (chunk === undefined) return;
       [this.#exists, this.#lastChunk, this.#tail] = [true, index, decodeChunk(chunk)];
       for (const entry of this.#tail) this.#apply(entry);
@@ -151,21 +153,22 @@ export class OwnershipLog {
       await this.#write(`${this.#name}/${index}`, undefined);
   }
 
-  async #read(key: string): Promise<Buffer | undefined> {
-    const request = { method: 'GET', path: keyPath(Buffer.from(key)) };
-    const { status, body } = await this.#clients.withFailover(({ client }) => client.send(request));
-    // A user who is limited to a prefix cannot have written a log.
-    if (status !== 200 && status !== 404 && status !== 403)
-      throw new CommandFailure(`${key}: ${formatErrorReply(status, body)}`);
-    return status === 200 ? body : undefined;
-  }
-
   async #write(key: string, value: Buffer | undefined): Promise<void> {
     await writeFollowerState(this.#clients, { key: Buffer.from(key), value });
   }
 }
 
-/** Writes the log or the position. Throws `KeyRefusedError` only if the cluster would also reject a later write. */
+/** Reads a key below `followerStatePrefix`; undefined if it is missing. */
+export async function readFollowerState(clients: NodeClients, key: string): Promise<Buffer | undefined> {
+  const request = { method: 'GET', path: keyPath(Buffer.from(key)) };
+  const { status, body } = await clients.withFailover(({ client }) => client.send(request));
+  // A user who is limited to a prefix cannot have written such a key.
+  if (status !== 200 && status !== 404 && status !== 403)
+    throw new CommandFailure(`${key}: ${formatErrorReply(status, body)}`);
+  return status === 200 ? body : undefined;
+}
+
+/** Writes a key below `followerStatePrefix`. Throws `KeyRefusedError` only if the cluster would also reject a later write. */
 export async function writeFollowerState({ client }: NodeClients, write: KeyVersion): Promise<void> {
   try {
     await writeVersion(client, write);

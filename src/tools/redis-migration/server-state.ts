@@ -7,7 +7,8 @@ export interface ServerState {
   readonly replicationId: string;
   /** The replication offset (`master_repl_offset`). */
   readonly offset: number;
-  readonly isReplica: boolean;
+  /** If the server is a replica, the address that it uses for its master. */
+  readonly replicaOf: string | undefined;
   /** Whether the server is a replica whose link to its master is down. */
   readonly hasLostMaster: boolean;
   /** The number of keys in each non-empty database. */
@@ -49,7 +50,9 @@ export function parseInfo(info: string): ServerState {
     runId: fields.get('run_id') ?? '',
     replicationId,
     offset,
-    isReplica,
+    replicaOf: isReplica
+      ? `${fields.get('master_host') ?? '?'}:${fields.get('master_port') ?? '?'}`
+      : undefined,
     hasLostMaster: isReplica && fields.get('master_link_status') !== 'up',
     keyCounts: new Map(databases.map(([, database, keys]) => [Number(database), Number(keys)])),
     offsetsByReplicationId,

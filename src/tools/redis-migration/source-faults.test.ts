@@ -2,16 +2,19 @@
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 
-import { until, type Harness } from '../../../test/support/frontends/test-harness.ts';
+import { until } from '../../../test/support/frontends/test-harness.ts';
 import type { FakePrimary } from '../../../test/support/redis/fake-primary.ts';
-import { bothSides, startFollower, syncOnce, valueIn } from '../../../test/support/redis/test-follower.ts';
-import { LongTask } from '../long-task.ts';
-import { compareStores, type Comparison } from './compare-stores.ts';
-import { DatabaseClients } from './database-clients.ts';
+import {
+  bothSides,
+  compare,
+  startFollower,
+  syncOnce,
+  valueIn,
+} from '../../../test/support/redis/test-follower.ts';
+import { judgeCheck, judgeFollow } from './follow-verdict.ts';
 import { KeyScope } from './key-scope.ts';
-import { NodeClients } from './node-clients.ts';
 import { SlotMigrationError } from './redis-client.ts';
 
 const host = '127.0.0.1';
@@ -33,23 +36,6 @@ function replyOnce(server: FakePrimary, words: string, reply: string): () => boo
     return reply;
   };
   return () => hasReplied;
-}
-
-function sendHeartbeats(t: TestContext, server: FakePrimary): void {
-  const timer = setInterval(() => server.propagate('PING'), 20);
-  t.after(() => clearInterval(timer));
-}
-
-async function compare(source: FakePrimary, { port }: Harness): Promise<Comparison> {
-  using server = new DatabaseClients({ address: { host, port: source.port }, isSource: true });
-  using cluster = await NodeClients.open({ findNode: () => Promise.resolve({ address: { host, port } }) });
-  return await compareStores({
-    server,
-    cluster,
-    task: new LongTask(),
-    onDifference: () => undefined,
-    pausesMs: [0, 0],
-  });
 }
 
 test('the keys of other shards are neither deleted nor compared', async (t) => {
@@ -143,7 +129,6 @@ test('the changes of a replica start in the database that its snapshot names', a
   await server.run('MOVE', 'a', '2');
   server.propagate('SET', 'a', '1');
   await until(() => valueIn(cluster, '@db2/a') === '1');
-  sendHeartbeats(t, server);
   assert.equal((await stop()).isConfirmed, true);
 });
 
@@ -152,21 +137,27 @@ test('a replica whose link is down confirms nothing', async (t) => {
   const { shown, stop } = startFollower(t, server, cluster);
   await until(() => shown() !== '');
   server.infoLines = ['master_link_status:down'];
-  sendHeartbeats(t, server);
   assert.equal((await stop()).isConfirmed, false);
   await assert.rejects(compare(server, cluster), /is a replica that has lost its master/);
 });
 
-test('a replica whose master is silent confirms nothing, although its link is up [slow]', async (t) => {
+test('a replica, which may lag, neither has caught up nor passes a comparison', async (t) => {
   const [server, cluster] = await bothSides(t);
-  [server.infoLines, server.streamDatabase] = [['master_link_status:up'], 0];
+  await server.run('SET', 'a', '1');
   const { shown, stop } = startFollower(t, server, cluster);
   await until(() => shown() !== '');
-  const now = performance.now.bind(performance);
-  let pollCount = 0;
-  server.intercept = ([, section]) => void (pollCount += Number(section === 'replication'));
-  t.mock.method(performance, 'now', () => now() + (pollCount > 1 ? 60_000 : 0));
-  assert.equal((await stop()).isConfirmed, false);
+  server.infoLines = ['master_link_status:up', 'master_host:primary', 'master_port:6379'];
+  // A heartbeat may have been on its way for any time.
+  const timer = setInterval(() => server.propagate('PING'), 20);
+  t.after(() => clearInterval(timer));
+  const verdicts = [
+    judgeFollow(await stop(), { skips: true }),
+    judgeCheck(await compare(server, cluster), { skips: true }),
+  ];
+  for (const { isSuccess, problems } of verdicts) {
+    assert.equal(isSuccess, false);
+    assert.match(problems.join(), /^The server is a replica of primary:6379,/);
+  }
 });
 
 test('the offset of another replication id confirms nothing', async (t) => {

@@ -14,6 +14,8 @@ import { readCodeBlocks } from './manual.ts';
 const page = 'guides/migrating-from-redis.md';
 const ids = ['store-1', 'store-2', 'store-3'];
 const [create = '', enter = '', addGroup = ''] = readCodeBlocks(page, '2. Create the cluster', 3);
+/** A busy machine can delay a copy, and so shift its expiry time, by more than the second that the check allows. */
+const toleratedReport = /^(?:.* has a different expiry time .*\n)*[1-9]\d+ keys are equal/;
 
 export const applicationHost = '10.0.0.5';
 /** The argument of `nsenter` that gives a program the network of the application's machine. */
@@ -79,15 +81,19 @@ export class MigrationGuide {
   async copy(): Promise<void> {
     const [follow = '', check = ''] = readCodeBlocks(page, '3. Copy', 2);
     await this.#startFollowing(follow);
-    await eventually(async () => assert.match(await this.#check(check), /\d\d keys are equal/));
+    await eventually(async () => {
+      const report = await this.#check(check);
+      if (!report.includes(', 0 differ')) {
+        await Promise.allSettled([this.#interrupt()]);
+        await this.#startFollowing(follow);
+      }
+      assert.match(report, toleratedReport);
+    });
   }
 
   /** Types a block with `--check`, and returns its report. */
-  async #check(block: string): Promise<string> {
-    // A busy machine can delay a copy, and so shift its expiry time, by more than the second that the check allows.
-    const report = await this.type(`${block.trim()} || true`);
-    assert.match(report, /^(?:.* has a different expiry time .*\n)*[1-9]\d* keys are equal/);
-    return report;
+  #check(block: string): Promise<string> {
+    return this.type(`${block.trim()} || true`);
   }
 
   /** Resolves once every node knows the user, and refuses it the next database. */
@@ -113,7 +119,9 @@ export class MigrationGuide {
   /** The application must be stopped. Afterwards, Redis is unreachable. */
   async cutOver(): Promise<void> {
     await this.#stopFollowing();
-    assert.doesNotMatch(await this.#check(readCodeBlocks(page, '5. Cut over', 1).join('')), /kept changing/);
+    const report = await this.#check(readCodeBlocks(page, '5. Cut over', 1).join(''));
+    assert.match(report, toleratedReport);
+    assert.doesNotMatch(report, /kept changing/);
     this.machines.setLink('old', 'down');
   }
 
@@ -150,8 +158,12 @@ export class MigrationGuide {
 
   async #stopFollowing(): Promise<void> {
     await this.#waitForLag(/^0\.0 s behind/);
+    assert.match(await this.#interrupt(), /The cluster has caught up with the server\./);
+  }
+
+  #interrupt(): Promise<string> {
     process.kill(Number(this.machines.read(admin, '/run/follow.pid')), 'SIGINT');
-    assert.match(await this.#following, /The cluster has caught up with the server\./);
+    return this.#following;
   }
 
   /** The application must be stopped. Afterwards, all nodes are down. */

@@ -4,8 +4,11 @@ import { tmpdir } from 'node:os';
 import type { TestContext } from 'node:test';
 
 import { LongTask } from '../../../src/tools/long-task.ts';
+import { compareStores, type Comparison } from '../../../src/tools/redis-migration/compare-stores.ts';
+import { DatabaseClients } from '../../../src/tools/redis-migration/database-clients.ts';
 import { follow, type FollowResult } from '../../../src/tools/redis-migration/follower.ts';
 import { KeyScope } from '../../../src/tools/redis-migration/key-scope.ts';
+import { NodeClients } from '../../../src/tools/redis-migration/node-clients.ts';
 import { startHarness, until, type Harness } from '../frontends/test-harness.ts';
 import { FakePrimary } from './fake-primary.ts';
 import { startRedisHarness } from './test-harness.ts';
@@ -48,6 +51,21 @@ export function startFollower(
       return await result;
     },
   };
+}
+
+/** Runs the comparison of `follow --check`, without pauses. */
+export async function compare(source: FakePrimary, { port }: Harness): Promise<Comparison> {
+  using server = new DatabaseClients({ address: { host: '127.0.0.1', port: source.port }, isSource: true });
+  using cluster = await NodeClients.open({
+    findNode: () => Promise.resolve({ address: { host: '127.0.0.1', port } }),
+  });
+  return await compareStores({
+    server,
+    cluster,
+    task: new LongTask(),
+    onDifference: () => undefined,
+    pausesMs: [0, 0],
+  });
 }
 
 /** A node that speaks both protocols on one port. */
