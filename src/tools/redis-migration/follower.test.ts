@@ -481,6 +481,8 @@ test('both sides are compared key by key, and differences are named [slow]', asy
     cluster.node.read = undefined;
     return Promise.resolve(quorumNotMet);
   };
+  // The server's clock stands still, so its `PTTL` would name a later time in each comparison.
+  t.mock.timers.enable({ apis: ['Date'], now: Date.now() });
   const found: Record<string, string> = {};
   const counts = await compareStores({
     ...{ server: there, cluster: here, task: new LongTask(), pausesMs: [0, 0] },
