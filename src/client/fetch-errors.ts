@@ -29,6 +29,9 @@ const untrustedCodePattern =
 const certificateCodePattern =
   /^(?:CERT_[A-Z_]+|ERR_TLS_CERT_ALTNAME_INVALID|HOSTNAME_MISMATCH|INVALID_CA|INVALID_PURPOSE|PATH_LENGTH_EXCEEDED)$/;
 
+/** The code of the error with which the client refuses to choose between its `ca` and the program's proxy. */
+export const caBehindProxyCode = 'ERR_CA_BEHIND_PROXY';
+
 /** Whether the request certainly did not reach the node, provided that `fetch` has not resent it (`fetch-resends.ts`). */
 export function wasNeverSent(error: unknown): boolean {
   return isUntrustedIssuer(error) || listCauses(error).some(precedesRequest);
@@ -39,6 +42,7 @@ export function isUntrustedIssuer(error: unknown): boolean {
   return listCauses(error).some(
     ({ code, message }) =>
       untrustedCodePattern.test(String(code)) ||
+      code === caBehindProxyCode ||
       String(message).includes('invalid peer certificate: UnknownIssuer'),
   );
 }

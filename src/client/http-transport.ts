@@ -11,6 +11,8 @@ export interface HttpRequest extends Pick<RequestInit, 'body'> {
   readonly method: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly signal: AbortSignal;
+  /** How long the request may wait for its connection. `fetch` has no such option. */
+  readonly connectTimeoutMs?: number;
 }
 
 export type ResponseHeaders = Pick<Headers, 'get' | 'has'>;
@@ -29,32 +31,41 @@ export type HttpTransport = (
   reads: 'stream' | 'whole',
 ) => Promise<HttpResponse>;
 
-/** `ca` is the PEM text of the only CAs to trust. */
-type TransportFactory = (ca: string | undefined) => HttpTransport;
+/** What only Node offers. `ca` is the PEM text of the only CAs to trust. */
+interface NodeTransports {
+  readonly createDirect: (ca: string | undefined) => HttpTransport;
+  /** Resolves to the `dispatcher` option with which `fetch` trusts `ca`. */
+  readonly chooseDispatcher: (ca: string) => Promise<object | undefined>;
+}
 
-let createNodeTransport: TransportFactory | undefined;
+let nodeTransports: NodeTransports | undefined;
 
-export function setNodeTransport(create: TransportFactory): void {
-  createNodeTransport = create;
+export function setNodeTransports(transports: NodeTransports): void {
+  nodeTransports = transports;
 }
 
 /** Throws a `TypeError` if `ca` holds no certificate, or if this runtime cannot apply it. */
 export function createPlatformTransport(ca: string | Uint8Array | undefined): HttpTransport {
-  if (ca === undefined) {
-    const nodeTransport = createNodeTransport?.(undefined);
-    // Chosen for each request, because a program may replace `fetch` at any time.
-    return (url, request, reads) =>
-      nodeTransport !== undefined && hasPlainNodeFetch()
-        ? nodeTransport(url, request, reads)
-        : fetch(url, request);
-  }
-  const pem = typeof ca === 'string' ? ca : new TextDecoder().decode(ca);
-  if (!pem.includes('-----BEGIN CERTIFICATE-----'))
+  const pem = typeof ca === 'object' ? new TextDecoder().decode(ca) : ca;
+  const sendByFetch: HttpTransport =
+    pem === undefined ? (url, request) => fetch(url, request) : createCaFetch(pem);
+  const sendDirectly = nodeTransports?.createDirect(pem);
+  // Chosen for each request, because a program may replace `fetch` at any time.
+  return (url, request, reads) =>
+    (sendDirectly !== undefined && hasPlainNodeFetch() ? sendDirectly : sendByFetch)(url, request, reads);
+}
+
+function createCaFetch(ca: string): HttpTransport {
+  if (!ca.includes('-----BEGIN CERTIFICATE-----'))
     throw new TypeError("ca must be the content of a PEM file, such as readFileSync('ca.crt'), not its path");
-  if (!isNode || createNodeTransport === undefined) {
+  if (!isNode || nodeTransports === undefined) {
     throw new TypeError(
       "ca needs Node, and connect from 'mini-dynamo'. Otherwise set NODE_EXTRA_CA_CERTS (in Deno, DENO_CERT) to the path of ca.crt",
     );
   }
-  return createNodeTransport(pem);
+  const { chooseDispatcher } = nodeTransports;
+  return async (url, request) => {
+    const nodeOptions: object = { dispatcher: await chooseDispatcher(ca) };
+    return await fetch(url, { ...request, ...nodeOptions });
+  };
 }

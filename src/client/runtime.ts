@@ -1,11 +1,11 @@
 /** Detects the differences between JavaScript runtimes that affect failover and watches. */
 
+import { classifyGlobalDispatcher } from './global-dispatcher.ts';
+
 const { navigator, process, Deno } = globalThis as {
   readonly navigator?: { readonly userAgent?: string };
   readonly process?: {
     readonly versions?: { readonly node?: string; readonly bun?: string };
-    readonly env?: Readonly<Record<string, string | undefined>>;
-    readonly execArgv?: readonly string[];
   };
   readonly Deno?: unknown;
 };
@@ -24,18 +24,12 @@ export const isBun: boolean = process?.versions?.bun !== undefined;
 export const isDeno: boolean = Deno !== undefined;
 export const isNode: boolean = reportsConnectionRefused && !isBun && !isDeno;
 
-/** Whether Node's `fetch` goes through the proxy that the environment names. Deno would ask for permission to read the environment. */
-const usesEnvProxy =
-  isNode &&
-  (process?.env?.['NODE_USE_ENV_PROXY'] === '1' ||
-    [process?.env?.['NODE_OPTIONS'], process?.execArgv].join().includes('--use-env-proxy'));
-
 let checkedFetch: unknown;
 let isNodeFetch = false;
 
 /**
- * Whether `fetch` is Node's own, and connects directly. Programs replace it to trace or to mock requests. Fake timers count as a
- * replacement too, because undici would wait for them.
+ * Whether `fetch` and the dispatcher beneath it are Node's own. Programs replace them to trace, mock or proxy requests. Fake timers count as
+ * a replacement too, because undici would wait for them.
  */
 export function hasPlainNodeFetch(): boolean {
   const { fetch, setImmediate } = globalThis as Partial<
@@ -45,7 +39,7 @@ export function hasPlainNodeFetch(): boolean {
     checkedFetch = fetch;
     isNodeFetch = isNode && typeof fetch === 'function' && String(fetch).includes('internal/deps/undici');
   }
-  return isNodeFetch && !usesEnvProxy && setImmediate?.name === 'setImmediate';
+  return isNodeFetch && classifyGlobalDispatcher() === 'default' && setImmediate?.name === 'setImmediate';
 }
 
 /**

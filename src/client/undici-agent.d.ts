@@ -9,3 +9,9 @@ declare module 'undici/lib/interceptor/redirect.js' {
   const redirect: typeof interceptors.redirect;
   export default redirect;
 }
+
+declare module 'undici/lib/core/symbols.js' {
+  /** `kQueuedAbort` names the option of `dispatch` by which undici's own `request` cancels a request that waits for its connection. */
+  const symbols: { readonly kQueuedAbort: symbol };
+  export default symbols;
+}

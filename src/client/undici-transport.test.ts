@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type RequestListener } from 'node:http';
 import { createSecureServer } from 'node:http2';
 import { createServer as createTlsServer } from 'node:https';
-import type { AddressInfo, Socket } from 'node:net';
+import { createServer as createTcpServer, type AddressInfo, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -96,9 +96,64 @@ test('a request that is aborted while its connection opens is never sent', async
   const controller = new AbortController();
   const aborted = send(`${url}/aborted`, createRequest({ signal: controller.signal }), 'whole');
   controller.abort();
-  await assert.rejects(aborted, { name: 'AbortError' });
+  await assert.rejects(aborted, wasNeverSent);
   for (const path of ['/a', '/b']) await send(url + path, createRequest(), 'whole');
   assert.deepEqual(paths, ['/a', '/b']);
+});
+
+/** A frozen node: it accepts connections, but ends no TLS handshake. `closed` resolves once the client has closed the first. */
+async function serveFrozen(
+  t: TestContext,
+): Promise<{ readonly url: string; readonly closed: Promise<unknown> }> {
+  const server = createTcpServer((socket) => t.after(() => socket.destroy())).listen(0, '127.0.0.1');
+  t.after(() => server.close());
+  const closed = once(server, 'connection').then(([socket]) => once((socket as Socket).resume(), 'close'));
+  await once(server, 'listening');
+  return { url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`, closed };
+}
+
+test('a write that is given up while its connection opens is not applied, and leaves no connection behind', async (t) => {
+  const { url, closed } = await serveFrozen(t);
+  const startMs = performance.now();
+  await assert.rejects(connect(url, { ...options, timeoutMs: 200 }).put('k', 'v'), {
+    code: 'TIMEOUT',
+    outcome: 'not-applied',
+  });
+  await closed;
+  assert.ok(
+    performance.now() - startMs < 9_000,
+    "only undici's own timeout of 10 s has closed the connection",
+  );
+});
+
+test('a write that times out after it was sent has an unknown outcome', async (t) => {
+  const controller = new AbortController();
+  const url = await serve(t, () => controller.abort());
+  const sent = createTransport()(url, createRequest({ method: 'PUT', signal: controller.signal }), 'whole');
+  await assert.rejects(sent, (error) => !wasNeverSent(error));
+});
+
+test('a write whose connection does not open goes to the next node [slow]', async (t) => {
+  const writers: number[] = [];
+  const urls: string[] = [];
+  for (const index of [0, 1]) {
+    const node = createTlsServer(certificate, ({ method }, response) => {
+      if (method === 'PUT') writers.push(index);
+      response.writeHead(204, { ...stored, connection: 'close' }).end();
+    });
+    // The node of the first write freezes.
+    const port = createTcpServer((socket) => {
+      t.after(() => socket.destroy());
+      if (writers[0] !== index) node.emit('connection', socket);
+    }).listen(0, '127.0.0.1');
+    t.after(() => port.close());
+    await once(port, 'listening');
+    urls.push(`https://127.0.0.1:${(port.address() as AddressInfo).port}`);
+  }
+  const db = connect(urls, { ...options, ca });
+  await db.put('k', 1);
+  await db.put('k', 2);
+  assert.deepEqual(writers, writers[0] === 0 ? [0, 1] : [1, 0]);
 });
 
 test('a redirect is followed once, with the body, and without credentials to another origin', async (t) => {
@@ -167,7 +222,7 @@ test('a stream that has paused for its reader goes on, also in the middle of an 
   assert.equal(receivedBytes, sentBytes);
 });
 
-test('a client trusts its own CA, whatever has replaced fetch, and no other client does', async (t) => {
+test("a client trusts its own CA, also through a program's fetch, and no other client does", async (t) => {
   const server = createTlsServer(certificate, (_, response) => response.writeHead(204, stored).end());
   t.after(() => server.close().closeAllConnections());
   await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -175,8 +230,12 @@ test('a client trusts its own CA, whatever has replaced fetch, and no other clie
   await connect(url, { ...options, ca }).put('k', 'v');
   for (const other of [{}, { ca: read('peer-tls/ca.crt') }])
     await assert.rejects(connect(url, { ...options, ...other }).put('k', 'v'), { outcome: 'not-applied' });
-  t.mock.method(globalThis, 'fetch', () => assert.fail());
+  const wrapper = t.mock.method(globalThis, 'fetch');
   await connect(url, { ...options, ca: String(ca) }).put('k', 'v');
+  assert.equal(wrapper.mock.callCount(), 1);
+  await assert.rejects(connect(url, { ...options, ca: read('peer-tls/ca.crt') }).put('k', 'v'), {
+    outcome: 'not-applied',
+  });
   assert.throws(() => connect(url, { ca: 'ca.crt' }), /not its path/);
   const environment = { fetch, now: () => 0, after: () => () => undefined, random: () => 0 };
   assert.throws(() => connect(url, { ca, environment }), /only one of them/);

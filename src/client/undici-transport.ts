@@ -2,10 +2,13 @@
  * Sends requests through undici's dispatcher, the layer beneath Node's `fetch`. That skips the streams and the other objects of the Fetch
  * standard, which take most of the time of a small request.
  *
+ * A request counts as unsent until undici is about to write it, so a write whose connection does not open can fail over.
+ *
  * A request is never resent: undici does that only in pipelines and over HTTP/2, and these connections use neither.
  */
 
 import type { Dispatcher } from 'undici';
+import symbols from 'undici/lib/core/symbols.js';
 import Agent from 'undici/lib/dispatcher/agent.js';
 import redirect from 'undici/lib/interceptor/redirect.js';
 
@@ -24,7 +27,9 @@ export function createTransport(ca?: string): HttpTransport {
   const [keyAgent, otherAgent] = [createAgent(), createAgent()];
   return (url, request, reads) =>
     new Promise((resolve, reject) => {
-      request.signal.throwIfAborted();
+      const { signal, connectTimeoutMs } = request;
+      if (signal.aborted) throw createUnsentError();
+      const handler = new ResponseHandler({ signal, connectTimeoutMs, reads, resolve, reject });
       const { origin, pathname, search } = new URL(url);
       const options = {
         origin,
@@ -32,10 +37,15 @@ export function createTransport(ca?: string): HttpTransport {
         method: request.method,
         headers: listHeaders(request),
         body: (request.body ?? null) as string | Uint8Array | null,
+        [symbols.kQueuedAbort]: handler.onQueued,
       };
-      const handler = new ResponseHandler({ signal: request.signal, reads, resolve, reject });
       (pathname.includes('/kv/') ? keyAgent : otherAgent).dispatch(options, handler);
     });
+}
+
+/** The error of a request that was given up before any of it was written. Its code is that of undici's own connect timeout. */
+function createUnsentError(): Error {
+  return Object.assign(new Error('the connection did not open in time'), { code: 'UND_ERR_CONNECT_TIMEOUT' });
 }
 
 /** Adds the defaults of `fetch`. Responses are not decompressed here, so no compression is offered. */
@@ -55,6 +65,7 @@ type HeaderFields = Readonly<Record<string, string | string[] | undefined>>;
 
 interface Exchange {
   readonly signal: AbortSignal;
+  readonly connectTimeoutMs: number | undefined;
   readonly reads: 'stream' | 'whole';
   readonly resolve: (response: HttpResponse) => void;
   readonly reject: (error: unknown) => void;
@@ -73,15 +84,34 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
   /** The URLs that have replied so far. */
   #history: readonly URL[] = [];
   #sink: BodySink | undefined;
+  /** Takes the request out of undici's queue, and closes a connection that is opening only for it. */
+  #dequeue: ((reason: Error) => void) | undefined;
+  #connectTimer: ReturnType<typeof setTimeout> | undefined;
+  /** Why the request was given up. */
+  #reason: Error | undefined;
 
   constructor(exchange: Exchange) {
     this.#exchange = exchange;
     const { signal } = exchange;
-    signal.addEventListener('abort', () => {
-      // While the connection is being opened, undici offers no way to abort.
-      exchange.reject(signal.reason);
-      this.#controller?.abort(signal.reason as Error);
-    });
+    signal.addEventListener('abort', () =>
+      this.#giveUp(this.#controller === undefined ? createUnsentError() : (signal.reason as Error)),
+    );
+  }
+
+  /** Called if the request has to wait for a connection, also after a redirect. */
+  readonly onQueued = (dequeue: (reason: Error) => void): void => {
+    const { connectTimeoutMs } = this.#exchange;
+    this.#dequeue = dequeue;
+    if (connectTimeoutMs !== undefined && this.#controller === undefined)
+      this.#connectTimer ??= setTimeout(() => this.#giveUp(createUnsentError()), connectTimeoutMs);
+  };
+
+  #giveUp(reason: Error): void {
+    this.#reason = reason;
+    clearTimeout(this.#connectTimer);
+    this.#exchange.reject(reason);
+    this.#controller?.abort(reason);
+    this.#dequeue?.(reason);
   }
 
   /** Called just before the request is written, and again for each redirect. */
@@ -89,10 +119,10 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
     controller: Dispatcher.DispatchController,
     context: { readonly history: readonly URL[] },
   ): void {
-    const { signal } = this.#exchange;
+    clearTimeout(this.#connectTimer);
     this.#controller = controller;
     this.#history = context.history;
-    if (signal.aborted) controller.abort(signal.reason as Error);
+    if (this.#reason !== undefined) controller.abort(this.#reason);
   }
 
   onResponseStart(controller: Dispatcher.DispatchController, status: number, headers: HeaderFields): void {
@@ -122,6 +152,7 @@ class ResponseHandler implements Dispatcher.DispatchHandler {
   }
 
   onResponseError(_: Dispatcher.DispatchController, cause: Error): void {
+    clearTimeout(this.#connectTimer);
     (this.#sink?.fail ?? this.#exchange.reject)(new TypeError('fetch failed', { cause }));
   }
 

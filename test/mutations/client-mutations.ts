@@ -269,10 +269,18 @@ export const clientMutations: readonly Mutation[] = [
   },
   {
     name: 'aborted-request-stays-unsent',
-    guarantee: 'a request that was given up while its connection opened is not sent later',
+    guarantee: 'a request that was given up while its connection opened is taken back, with that connection',
     file: 'src/client/undici-transport.ts',
-    find: 'if (signal.aborted) controller.abort(signal.reason as Error);',
+    find: 'this.#dequeue?.(reason);',
     replace: '',
+    tests: ['src/client/undici-transport.test.ts'],
+  },
+  {
+    name: 'sent-write-is-not-taken-for-unsent',
+    guarantee: 'a write that times out after it was sent has an unknown outcome',
+    file: 'src/client/undici-transport.ts',
+    find: 'this.#controller === undefined ? createUnsentError()',
+    replace: 'true ? createUnsentError()',
     tests: ['src/client/undici-transport.test.ts'],
   },
   {
@@ -298,6 +306,14 @@ export const clientMutations: readonly Mutation[] = [
     find: ' && hasPlainNodeFetch()',
     replace: '',
     tests: ['src/client/undici-transport.test.ts'],
+  },
+  {
+    name: 'own-dispatcher-is-used',
+    guarantee: 'the client never goes around the proxy or mock that the program has installed',
+    file: 'src/client/runtime.ts',
+    find: " && classifyGlobalDispatcher() === 'default'",
+    replace: '',
+    tests: ['src/client/global-dispatcher.test.ts'],
   },
   {
     name: 'ca-is-of-one-client',

@@ -1,0 +1,50 @@
+/** Applies the option `ca` to a request that goes through `fetch`, without going around the program's proxy or mock. */
+
+import Agent from 'undici/lib/dispatcher/agent.js';
+
+import { caBehindProxyCode } from './fetch-errors.ts';
+import { classifyGlobalDispatcher, getGlobalDispatcher } from './global-dispatcher.ts';
+
+type ProxyEnvironment = Readonly<Record<string, string | undefined>>;
+
+/** Returns a function that gives the `dispatcher` option of `fetch`. That function throws a `TypeError` if a proxy keeps `ca` from applying. */
+export function createDispatcherChoice(ca: string): () => object | undefined {
+  const options = { allowH2: false, connect: { ca } };
+  const agent = new Agent(options);
+  const proxyCopies = new WeakMap<object, object>();
+  return () => {
+    const [kind, dispatcher] = [classifyGlobalDispatcher(), getGlobalDispatcher()];
+    if (kind === 'mock') return undefined;
+    if (kind !== 'proxy' || dispatcher === undefined) return agent;
+    const copy =
+      proxyCopies.get(dispatcher) ??
+      copyNodeProxy(dispatcher, { ...options, requestTls: { ca, allowH2: false } });
+    proxyCopies.set(dispatcher, copy);
+    return copy;
+  };
+}
+
+/** A dispatcher hides its settings. Those of Node's own proxy support are also in the global agents of `node:https` and `node:http`. */
+function copyNodeProxy({ constructor }: object, options: object): object {
+  const settings = readProxySettings('node:https') ?? readProxySettings('node:http');
+  if (settings === undefined || constructor.name !== 'EnvHttpProxyAgent') {
+    const error = new TypeError(
+      "ca cannot apply to the proxy that is this program's global dispatcher, so leave ca out",
+    );
+    throw Object.assign(error, { code: caBehindProxyCode });
+  }
+  const read = (name: string): string => settings[name] || settings[name.toUpperCase()] || '';
+  const proxies = {
+    httpProxy: read('http_proxy'),
+    httpsProxy: read('https_proxy'),
+    noProxy: read('no_proxy'),
+  };
+  return Reflect.construct(constructor, [{ ...options, ...proxies }]) as object;
+}
+
+function readProxySettings(name: 'node:http' | 'node:https'): ProxyEnvironment | undefined {
+  const { globalAgent } = process.getBuiltinModule(name) as {
+    readonly globalAgent: { readonly options?: { readonly proxyEnv?: ProxyEnvironment } };
+  };
+  return globalAgent.options?.proxyEnv;
+}

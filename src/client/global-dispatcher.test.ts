@@ -1,0 +1,108 @@
+/** The client under the proxies and mocks of a program. Each program is a process of its own, since it changes globals. */
+
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { createServer as createTlsServer } from 'node:https';
+import { connect, type AddressInfo, type Server } from 'node:net';
+import { test, type TestContext } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+
+const toPath = (name: string): string =>
+  fileURLToPath(new URL(`../../test/fixtures/client-tls/${name}`, import.meta.url));
+const stored = { etag: '"1-0-n1.a"', 'x-replicas-answered': '2' };
+const withCa = `ca: readFileSync(${JSON.stringify(toPath('ca.crt'))})`;
+
+async function listen(t: TestContext, server: Server): Promise<number> {
+  t.after(() => server.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return (server.address() as AddressInfo).port;
+}
+
+/** Runs `setUp`, and then one write to a node, beside a proxy that the environment names. Resolves to all that has happened. */
+async function write(t: TestContext, setUp: string, options: string, env: object = {}): Promise<string> {
+  const events: string[] = [];
+  const certificate = { cert: readFileSync(toPath('node.crt')), key: readFileSync(toPath('node.key')) };
+  const node = createTlsServer(certificate, (_, response) => {
+    events.push('node');
+    response.writeHead(204, stored).end();
+  });
+  const port = await listen(t, node);
+  const proxy = createServer().on('connect', (_, socket) => {
+    events.push('proxy');
+    const upstream = connect(port, '127.0.0.1', () => socket.write('HTTP/1.1 200 OK\r\n\r\n'));
+    for (const [from, to] of [
+      [socket, upstream],
+      [upstream, socket],
+    ] as const)
+      from.on('error', () => to.destroy()).pipe(to);
+  });
+  const source = `
+    import { readFileSync } from 'node:fs';
+    import http from 'node:http';
+    import { connect } from ${JSON.stringify(import.meta.resolve('./node-entry.ts'))};
+    const loadUndici = () => import(${JSON.stringify(import.meta.resolve('undici'))});
+    const url = 'https://127.0.0.1:${port}';
+    const db = connect(url, { routeToReplicas: false, timeoutMs: 60_000, ${options} });
+    ${setUp};
+    console.log(await db.put('k', 'v').then(() => 'stored', (error) => error.outcome + ': ' + error.message));`;
+  const trust = options === '' ? { NODE_EXTRA_CA_CERTS: toPath('ca.crt') } : {};
+  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', source], {
+    env: { HTTPS_PROXY: `http://127.0.0.1:${await listen(t, proxy)}`, ...trust, ...env },
+  });
+  return [...events, ...stdout.trim().split('\n')].join(', ');
+}
+
+const setDispatcher = (code: string): string =>
+  `const undici = await loadUndici(); undici.setGlobalDispatcher(${code})`;
+
+test('a proxy that is set after connect carries a write with ca', async (t) => {
+  assert.equal(await write(t, 'http.setGlobalProxyFromEnv()', withCa), 'proxy, node, stored');
+});
+
+test("Node's proxy carries writes with and without ca, except to the hosts that it leaves out [slow]", async (t) => {
+  assert.equal(await write(t, 'http.setGlobalProxyFromEnv()', ''), 'proxy, node, stored');
+  for (const options of ['', withCa]) {
+    assert.equal(await write(t, '', options, { NODE_USE_ENV_PROXY: '1' }), 'proxy, node, stored');
+    assert.equal(
+      await write(t, '', options, { NODE_USE_ENV_PROXY: '1', NO_PROXY: '127.0.0.1' }),
+      'node, stored',
+    );
+  }
+  const otherCa = withCa.replace('client-tls', 'peer-tls');
+  const trustsNode = { NODE_USE_ENV_PROXY: '1', NODE_EXTRA_CA_CERTS: toPath('ca.crt') };
+  assert.match(await write(t, '', otherCa, trustsNode), /^(?:proxy, )+not-applied/);
+});
+
+test("a program's own proxy carries a write, and refuses one with ca before anything is sent [slow]", async (t) => {
+  for (const proxy of [
+    'new undici.ProxyAgent(process.env.HTTPS_PROXY)',
+    'new undici.Agent({ factory: () => new undici.ProxyAgent(process.env.HTTPS_PROXY) })',
+  ]) {
+    assert.equal(await write(t, setDispatcher(proxy), ''), 'proxy, node, stored');
+    assert.match(
+      await write(t, setDispatcher(proxy), withCa),
+      /^not-applied: .*ca cannot apply.*NODE_EXTRA_CA_CERTS/,
+    );
+  }
+});
+
+test('a mocked write never reaches the node, with or without ca [slow]', async (t) => {
+  const headers = JSON.stringify(stored);
+  const mocks = [
+    `globalThis.fetch = async () => new Response(null, { status: 204, headers: ${headers} })`,
+    `${setDispatcher('new undici.MockAgent()')};
+     undici.getGlobalDispatcher().get(url).intercept({ path: '/kv/k', method: 'PUT' }).reply(204, '', { headers: ${headers} })`,
+  ];
+  for (const mock of mocks)
+    for (const options of ['', withCa]) assert.equal(await write(t, mock, options), 'stored');
+});
+
+test('an interceptor sees a write, and an agent that is no proxy does not keep ca from applying [slow]', async (t) => {
+  const traced = `new undici.Agent().compose((next) => (options, handler) => (console.log('traced'), next(options, handler)))`;
+  assert.equal(await write(t, setDispatcher(traced), ''), 'node, traced, stored');
+  assert.equal(await write(t, setDispatcher('new undici.Agent({ connections: 4 })'), withCa), 'node, stored');
+});

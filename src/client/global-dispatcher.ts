@@ -1,0 +1,41 @@
+/**
+ * Tells what a program has put beneath Node's `fetch`, by `setGlobalDispatcher`, `http.setGlobalProxyFromEnv` or `NODE_USE_ENV_PROXY`.
+ *
+ * A program may have several copies of undici, some of them minified, so an `Agent` is recognised by its fields and not by its class.
+ * Whatever is not recognised counts as a proxy.
+ */
+
+/** `default` is an `Agent` as Node creates it, and `direct` one with options or interceptors. */
+export type DispatcherKind = 'default' | 'direct' | 'mock' | 'proxy';
+
+const globalDispatcherSymbol = Symbol.for('undici.globalDispatcher.2');
+
+/** Undefined until something has loaded undici. */
+export function getGlobalDispatcher(): object | undefined {
+  return (globalThis as Partial<Record<symbol, object>>)[globalDispatcherSymbol];
+}
+
+let checked: { readonly dispatcher: object | undefined; readonly kind: DispatcherKind } | undefined;
+
+export function classifyGlobalDispatcher(): DispatcherKind {
+  const dispatcher = getGlobalDispatcher();
+  if (checked === undefined || checked.dispatcher !== dispatcher)
+    checked = { dispatcher, kind: dispatcher === undefined ? 'default' : classify(dispatcher) };
+  return checked.kind;
+}
+
+function classify(dispatcher: object): DispatcherKind {
+  if ('isMockActive' in dispatcher) return 'mock';
+  const readField = (name: string): unknown => {
+    const symbol = Object.getOwnPropertySymbols(dispatcher).find(({ description }) => description === name);
+    return symbol && Reflect.get(dispatcher, symbol);
+  };
+  const options = (readField('options') ?? {}) as Readonly<Record<string, unknown>>;
+  // undici's own factory chooses by the option `connections`. Another factory, or a `connect` function, may open a tunnel.
+  if (!String(readField('factory')).includes('.connections') || typeof options['connect'] === 'function')
+    return 'proxy';
+  const hasOptions = Object.values(options).some((value) => value !== undefined && value !== Infinity);
+  const prototype = Object.getPrototypeOf(dispatcher) as object;
+  const hasInterceptors = Reflect.get(dispatcher, 'dispatch') !== Reflect.get(prototype, 'dispatch');
+  return hasOptions || hasInterceptors ? 'direct' : 'default';
+}
