@@ -144,8 +144,12 @@ export class Player {
     const report = await this.#execute(step);
     if (report.error !== undefined) return;
     const { output } = report;
-    if (output.length > 0)
-      showCaption(sentence, `→ ${output.join(' · ')}\n${explainOutput(step.text, output)}`);
+    const explanation = explainOutput(
+      step.text,
+      output,
+      this.script.done.map(({ text }) => text),
+    );
+    if (output.length > 0) showCaption(sentence, `→ ${output.join(' · ')}\n${explanation}`);
     if (this.#remainingSteps > 0) await this.#delay(readingTimeMs(sentence + output.join(' ')));
   }
 

@@ -37,9 +37,7 @@ export class Script {
 
   /** The commands that were executed. Rejected commands changed nothing and are left out. */
   get done() {
-    return this.#steps.flatMap(({ text, report }) =>
-      report === undefined || report.error !== undefined ? [] : [{ text, report }],
-    );
+    return listExecuted(this.#steps);
   }
 
   /** Takes the next step. Later actions of the user come after it. */
@@ -84,7 +82,7 @@ export class Script {
 
   #draw() {
     const items = this.#steps.map((step, index) => {
-      const item = renderStep(step);
+      const item = renderStep(step, this.#steps.slice(0, index));
       if (index === this.#next - 1) item.classList.add('now');
       if (index >= this.#next) item.classList.add('later');
       return item;
@@ -96,8 +94,18 @@ export class Script {
   }
 }
 
-/** @param {Step} step */
-function renderStep({ kind, text, report }) {
+/** @param {readonly Step[]} steps */
+function listExecuted(steps) {
+  return steps.flatMap(({ text, report }) =>
+    report === undefined || report.error !== undefined ? [] : [{ text, report }],
+  );
+}
+
+/**
+ * @param {Step} step
+ * @param {readonly Step[]} earlierSteps
+ */
+function renderStep({ kind, text, report }, earlierSteps) {
   if (kind === 'prose') return html('li', { class: 'prose' }, text);
   const code = html('code', {}, text);
   // The step was rejected, so do not describe its effect.
@@ -106,7 +114,13 @@ function renderStep({ kind, text, report }) {
   if (report === undefined) return item;
   const { output } = report;
   if (output.length > 0) item.append(html('p', { class: 'answer' }, output.join('\n')));
-  item.append(explainOutput(text, output));
+  item.append(
+    explainOutput(
+      text,
+      output,
+      listExecuted(earlierSteps).map((step) => step.text),
+    ),
+  );
   return item;
 }
 

@@ -104,15 +104,18 @@ export function explainStep(command: string): string {
   return isValid ? (explainers[name]?.(args) ?? command) : command;
 }
 
-/** Explains a step's output; empty if it needs no explanation. */
-export function explainOutput(command: string, [output, ...rest]: readonly string[]): string {
+/** Explains a step's output; empty if it needs no explanation. `earlierCommands` are the steps that have run before it. */
+export function explainOutput(
+  command: string,
+  [output, ...rest]: readonly string[],
+  earlierCommands: readonly string[],
+): string {
   if (output === undefined || /^(?:refused|no answer)\b|^\w+ → /.test(output)) return '';
   const [name = '', ...args] = splitArgs(command);
   const [, replyCount, requiredCount] = /: (\d+) of (\d+) /.exec(output) ?? [];
   if (name === 'put' || name === 'delete') {
-    if (output === 'stored' && namedArgument('w', args.slice(name === 'put' ? 3 : 2)) === '1')
-      return 'One node has the write on disk, as the client has asked. A read may miss the write, and a write through another node may replace it unseen.';
-    if (output === 'stored') return 'Enough nodes have the write on disk, so the client can rely on it.';
+    if (output === 'stored')
+      return explainStored(args.slice(name === 'put' ? 3 : 2), earlierCommands.map(splitArgs));
     if (output.startsWith('unknown') && replyCount !== undefined)
       return `Only ${replyCount} of ${requiredCount} nodes confirmed the write. The write may or may not survive, so the client is told that the outcome is unknown.`;
   }
@@ -130,6 +133,22 @@ export function explainOutput(command: string, [output, ...rest]: readonly strin
     return 'This is the newest version among the nodes that answered.';
   }
   return '';
+}
+
+/** Says whether later reads are sure to see a write with these options. */
+function explainStored(options: readonly string[], earlierSteps: readonly (readonly string[])[]): string {
+  const cluster = earlierSteps.find(([name]) => name === 'cluster') ?? [];
+  const [n, r, w] = ['n', 'r', 'w'].map((letter) => Number(namedArgument(letter, [...options, ...cluster])));
+  if (w === 1 && n !== 1)
+    return 'One node has the write on disk, as the client has asked. A read may miss the write, and a write through another node may replace it unseen.';
+  const stored = 'Enough nodes have the write on disk';
+  if (!cluster.includes('strict'))
+    return `${stored}. But a sloppy quorum counts any nodes that it can reach, so a later read may miss the write.`;
+  if (Number(r) + Number(w) <= Number(n))
+    return `${stored}. But R + W does not exceed N, so a later read may miss the write.`;
+  if (earlierSteps.some(([name]) => name === 'region'))
+    return `${stored}. The other region gets it later, so a read there may miss the write.`;
+  return `${stored}, so the client can rely on it.`;
 }
 
 /** Describes a per-request quorum such as `w=2`; empty if the step has none. */

@@ -139,6 +139,18 @@ describe('the playground', { skip: withoutBrowser() }, () => {
     assert.equal(await hash(), await terminalHash('#seed=7&story=partition'));
   });
 
+  test('the lesson on sloppy quorums promises no read, and shows one that misses a write', async () => {
+    await begin('#seed=7&story=sloppy-quorum');
+    await press('Play');
+    await says('That was the lesson.');
+    const steps = await page.locator('#steps').innerText();
+    assert.match(
+      steps,
+      /put n1 cart\/1 pears\s+stored[^\n]*\s+[^\n]*may miss the write.*?get n3 cart\/1\s+apples/s,
+    );
+    assert.doesNotMatch(steps, /rely on/);
+  });
+
   test('a lesson teaches read repair, and a link never outlasts its run', async () => {
     await begin('#seed=7&steps=cluster+3+n=3+r=2+w=2;put+n1+a+b&hash=0123456789abcdef');
     await page.locator('#seed').fill('8');

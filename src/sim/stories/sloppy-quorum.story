@@ -1,4 +1,4 @@
-# with two of three owners down, fallback nodes accept writes and serve reads
+# with two of three owners down, fallback nodes accept writes, which a later read may miss
 #
 # The cluster has five nodes. When an owner is down, the next node in the key's preference list takes its place. It stores
 # the write as a durable hint, which counts toward W (always writable, §4.6 of the Dynamo paper).
@@ -43,3 +43,20 @@ held cart/1
     n5: apples
 hints
     none
+
+# The cost: a read and a write need not meet. During a partition, the two fallbacks acknowledge a write on their own. The
+# owners know nothing of it, so a later read returns the old value.
+
+partition n1 n2 | n3 n4 n5
+sleep 10s
+put n1 cart/1 pears
+    stored
+get n3 cart/1
+    apples
+
+# The write is not lost. Once the hints are delivered, every read returns it.
+
+heal
+sleep 10s
+get n3 cart/1
+    pears
