@@ -10,7 +10,7 @@ import { clientLimits } from '../../serving/client-limits.ts';
 import { readSummaries } from '../../serving/memory/metered-read.ts';
 import { keyFieldsSchema, toKeyFields, parseKeyFields } from '../../values/json-key.ts';
 import { detectKind } from '../../values/redis-value.ts';
-import { summarizeCollection } from '../../values/collection-summary.ts';
+import { findKeyExpiryMs, summarizeCollection } from '../../values/collection-summary.ts';
 import type { KeyInfoPage, DisplayType } from '../../api/console-schemas.ts';
 import { json, routeWithBody, type Route } from '../route.ts';
 
@@ -101,7 +101,7 @@ export async function readKeyInfo(
   return {
     type,
     version: formatDot(version.dot),
-    expiresAtMs: version.expiresAtMs,
+    expiresAtMs: kind === 'hash' ? findKeyExpiryMs(version, node.pagesOf(read)) : version.expiresAtMs,
     valueCount: 1,
     bytes,
     elements,
