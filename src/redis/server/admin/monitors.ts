@@ -48,7 +48,7 @@ export function formatCall(call: DisplayedCall): string {
 }
 
 /** Quotes and escapes bytes in the syntax of `redis-cli`. */
-function quoteArg(arg: Buffer): string {
+export function quoteArg(arg: Buffer): string {
   const text = arg
     .toString('latin1')
     .replaceAll(

@@ -14,6 +14,7 @@ import {
   type Failure,
 } from '../../../serving/recent/recent-requests.ts';
 import { invalidCommandName } from '../admin/command-stats.ts';
+import { quoteArg } from '../admin/monitors.ts';
 import { formatPublicArgs, formatArgs } from '../admin/redact-args.ts';
 import type { Session } from '../session.ts';
 import type { KeyUse, RequestOutcome } from '../../../serving/recent/traffic.ts';
@@ -174,9 +175,7 @@ export function recordChange(session: Session, call: Call): void {
     activity.recordWriter(session.node.partitioner.tokenOf(key), session.label);
     if (!activity.isWatching) continue;
     activity.recordChange(key, session.label, () => {
-      const [commandName = '', ...restArgs] = formatArgs(call, displayLimits).map((arg) =>
-        String(redactSecrets(arg)),
-      );
+      const [commandName = '', ...restArgs] = formatArgs(call, displayLimits).map(showArg);
       // Record only the command name for a multi-key command or a script. Their arguments may hold data that a viewer of this key is not
       // allowed to read.
       return keys.length > 1 || command.script !== undefined
@@ -184,6 +183,12 @@ export function recordChange(session: Session, call: Call): void {
         : [commandName, ...restArgs.filter((_, index) => args[index + 1] !== clientKey)];
     });
   }
+}
+
+/** Binary data is escaped. A text is not, even if its truncation has split a character. */
+function showArg(arg: Buffer): string {
+  const bytes = Buffer.from(redactSecrets(arg));
+  return /\ufffd(?!\.\.\. \()/.test(String(bytes)) ? quoteArg(bytes) : String(bytes);
 }
 
 function toFinishedRequest(session: Session, finished: DescribedCall): FinishedRequest {
