@@ -1,10 +1,10 @@
 /**
- * The button for every action that writes. The page runs one action at a time, and ignores the second half of a double click. That click
- * may land on another button, because the first has removed a row, so the guard covers the whole page.
+ * The button for every action that writes. The page runs one action at a time, and ignores a second click or key press that follows at once.
+ * That input may reach another button, because the first has removed a row or met a conflict, so the guard covers the whole page.
  */
 
 import type { ButtonHTMLAttributes, JSX } from 'preact';
-import { errorMessage, UnreachableError } from './api-client.ts';
+import { errorMessage, isOutcomeUnknown } from './api-client.ts';
 import { PageState } from './page-state.ts';
 import { usePageState } from './use-page-state.ts';
 
@@ -12,7 +12,11 @@ import { usePageState } from './use-page-state.ts';
 const doubleClickMs = 700;
 
 const isRunning = new PageState(false);
-const isJustClicked = new PageState(false);
+/** True for `doubleClickMs` after an action has shown its result, unless the user types. */
+const isJustDone = new PageState(false);
+let guardTimer: ReturnType<typeof setTimeout> | undefined;
+
+addEventListener('input', () => (isJustDone.value = false));
 
 interface ActionButtonProps extends ButtonHTMLAttributes<HTMLButtonElement> {
   /** Settles once the view shows the result. May resolve to a message. */
@@ -28,23 +32,21 @@ export function isRepeatedClick({ detail }: MouseEvent): boolean {
 
 /** In a form, it is also the button that the Enter key presses. */
 export function ActionButton({ action, onOutcome, ...attributes }: ActionButtonProps): JSX.Element {
-  const isBlocked = [usePageState(isRunning), usePageState(isJustClicked)].includes(true);
+  const isBlocked = [usePageState(isRunning), usePageState(isJustDone)].includes(true);
   const onClick = async (event: MouseEvent): Promise<void> => {
     event.preventDefault();
-    const isByPointer = event.detail > 0;
-    if (isRunning.value || isRepeatedClick(event) || (isByPointer && isJustClicked.value)) return;
+    if (isRunning.value || isJustDone.value || isRepeatedClick(event)) return;
     isRunning.value = true;
-    if (isByPointer) {
-      isJustClicked.value = true;
-      setTimeout(() => (isJustClicked.value = false), doubleClickMs);
-    }
     try {
       onOutcome((await action()) ?? '');
     } catch (error) {
-      const doubt = error instanceof UnreachableError ? ' The write may still have been applied.' : '';
+      const doubt = isOutcomeUnknown(error) ? ' The write may still have been applied.' : '';
       onOutcome(errorMessage(error) + doubt);
     }
     isRunning.value = false;
+    isJustDone.value = true;
+    clearTimeout(guardTimer);
+    guardTimer = setTimeout(() => (isJustDone.value = false), doubleClickMs);
   };
   // A button with the attribute `disabled` would lose the focus.
   return <button {...attributes} aria-disabled={isBlocked} onClick={(event) => void onClick(event)} />;

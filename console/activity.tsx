@@ -5,7 +5,7 @@ import { useRef, useState } from 'preact/hooks';
 import type { RecentRequest, ClusterSnapshot } from './cluster-snapshot.ts';
 import { CommandLine } from './command-line.tsx';
 import { escapeName } from './escapes.ts';
-import { toDisplayName } from './key-names.ts';
+import { toName } from './key-names.ts';
 import { Messages } from './messages.tsx';
 import { formatRequestCount, countFailed, countSlow } from './failure-counts.ts';
 import { describeCoverage, describeEmptyFailureList } from './incident.ts';
@@ -43,6 +43,8 @@ export function ActivityPane({ snapshot, queueScan, tab, onTab, onOpen }: Activi
   const { failed } = snapshot.requests;
   const hasOpenedMessages = useRef(false);
   hasOpenedMessages.current ||= tab === 'messages';
+  const members = snapshot.cluster?.members ?? [];
+  const silentNodes = members.flatMap(({ id, state }) => (state === 'down' || state === 'silent' ? id : []));
   const failedJobs = queueScan.queues.reduce((sum, queue) => sum + queue.failed, 0);
   const tabs: readonly (readonly [tab: Tab, title: string, count: string, isTrouble: boolean])[] = [
     ['commands', 'Commands', '', false],
@@ -90,7 +92,9 @@ export function ActivityPane({ snapshot, queueScan, tab, onTab, onOpen }: Activi
           ))}
         {tab === 'slow' && <SlowGroups snapshot={snapshot} onOpen={onOpen} />}
         {tab === 'queues' && <Queues {...queueScan} onOpen={onOpen} />}
-        <div hidden={tab !== 'messages'}>{hasOpenedMessages.current && <Messages />}</div>
+        <div hidden={tab !== 'messages'}>
+          {hasOpenedMessages.current && <Messages silentNodes={silentNodes} />}
+        </div>
       </div>
     </section>
   );
@@ -242,7 +246,7 @@ function Request({ onOpen, ...request }: RequestRow): JSX.Element {
   );
   if (request.key === undefined && request.key_base64 === undefined) return text;
   return (
-    <button type="button" class="plain" onClick={() => onOpen(toDisplayName(request))}>
+    <button type="button" class="plain" onClick={() => onOpen(toName(request))}>
       {text}
     </button>
   );

@@ -1,6 +1,6 @@
 /** HTTP client for the node that serves the console. URLs are relative, since a proxy may serve the node under a path prefix. */
 
-import { toKeyBytes, toDisplayName } from './key-names.ts';
+import { fromBase64, isBinary, toBase64 } from './key-names.ts';
 import { session } from './session.ts';
 
 /**
@@ -15,11 +15,15 @@ const commandsMax = 1_000;
 export class ApiError extends Error {
   readonly status: number;
   readonly code: string;
+  /** Whether the request may have taken effect, if it was a write. */
+  readonly isOutcomeUnknown: boolean;
 
-  constructor(status: number, code: string, message: string) {
+  constructor(status: number, code: string, message: string, outcome?: string) {
     super(message);
     this.status = status;
     this.code = code;
+    // An error without a code comes from a proxy.
+    this.isOutcomeUnknown = outcome === 'unknown' || code === 'UNKNOWN' || (code === '' && status >= 500);
   }
 }
 
@@ -29,8 +33,8 @@ export class LoginError extends ApiError {}
 /** No reply arrived. The request may still have taken effect. */
 export class UnreachableError extends Error {}
 
-/** One argument of a command. Binary data is sent as base64. */
-export type Arg = string | number | { readonly base64: string };
+/** One argument of a command. A string may stand for binary data (key-names.ts). */
+export type Arg = string | number;
 export type Reply =
   | string
   | number
@@ -72,8 +76,8 @@ async function parseApiError(reply: Response): Promise<ApiError> {
   const Failure = reply.headers.has('www-authenticate') ? LoginError : ApiError;
   if (reply.headers.get('content-type')?.includes('json') !== true)
     return new Failure(reply.status, '', text);
-  const { code = '', message = text } = JSON.parse(text) as { code?: string; message?: string };
-  return new Failure(reply.status, code, message);
+  const { code = '', message = text, outcome } = JSON.parse(text) as Partial<Record<string, string>>;
+  return new Failure(reply.status, code, message, outcome);
 }
 
 export async function fetchJson<Page>(path: string, init?: RequestInit): Promise<Page> {
@@ -97,10 +101,14 @@ export async function runAll(
 ): Promise<readonly Reply[]> {
   const replies: Reply[] = [];
   for (let first = 0; first < commands.length; first += commandsMax) {
-    const body = { commands: commands.slice(first, first + commandsMax) };
+    const body = { commands: commands.slice(first, first + commandsMax).map((args) => args.map(encodeArg)) };
     replies.push(...(await post<{ replies: readonly Reply[] }>('commands', body, signal)).replies);
   }
   return replies;
+}
+
+function encodeArg(arg: Arg): Arg | { readonly base64: string } {
+  return typeof arg === 'string' && isBinary(arg) ? { base64: toBase64(arg) } : arg;
 }
 
 /** Runs reads. Throws on an error reply, so that no failure passes for an empty result. A key of another type reads as nil. */
@@ -118,8 +126,9 @@ export async function run(...args: readonly Arg[]): Promise<Reply> {
 
 /** Returns the reply, or throws if it is an error. */
 export function throwIfError(reply: Reply): Exclude<Reply, { readonly error: string }> {
-  if (isError(reply)) throw new ApiError(400, reply.error.split(' ', 1)[0] ?? '', reply.error);
-  return reply;
+  if (!isError(reply)) return reply;
+  const [, code = '', message = reply.error] = /^([A-Z_]+) (.*)$/s.exec(reply.error) ?? [];
+  throw new ApiError(400, code, message);
 }
 
 export function isError(reply: Reply | undefined): reply is { readonly error: string } {
@@ -134,11 +143,8 @@ export function toList(reply: Reply | undefined): readonly Reply[] {
 /** Converts a reply to the text that the user sees and edits. */
 export function toText(reply: Reply | undefined): string {
   if (reply === null || reply === undefined) return '';
-  // Text that itself starts with `base64:` must be encoded too. Otherwise, the console would decode the text when saving, and store
-  // different bytes.
-  if (typeof reply !== 'object')
-    return String(reply).startsWith('base64:') ? toDisplayName({ key: String(reply) }) : String(reply);
-  return 'base64' in reply ? `base64:${reply.base64}` : JSON.stringify(reply);
+  if (typeof reply !== 'object') return String(reply);
+  return 'base64' in reply ? fromBase64(reply.base64) : JSON.stringify(reply);
 }
 
 /** Converts a reply of alternating names and values to an object. */
@@ -149,10 +155,9 @@ export function toFields(reply: Reply | undefined): Readonly<Record<string, Repl
   return fields;
 }
 
-/** Converts a name that the user typed to a command argument. */
-export function toArg(name: string): Arg {
-  if (!name.startsWith('base64:')) return name;
-  return { base64: btoa(Array.from(toKeyBytes(name), (byte) => String.fromCharCode(byte)).join('')) };
+/** Whether a write that has failed with this error may have taken effect. */
+export function isOutcomeUnknown(error: unknown): boolean {
+  return error instanceof UnreachableError || (error instanceof ApiError && error.isOutcomeUnknown);
 }
 
 export function errorMessage(error: unknown): string {

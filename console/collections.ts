@@ -13,9 +13,10 @@ import {
   type Element,
   type Planner,
 } from './element-changes.ts';
+import { escapeName, quote } from './escapes.ts';
 import { parseDurationMs, toSearchGlob } from './format.ts';
 import { ConflictError, savePlan } from './save.ts';
-import { toList, run, toText, toArg, type Reply, type Arg } from './api-client.ts';
+import { toList, run, toText, type Reply, type Arg } from './api-client.ts';
 
 export const pageLength = 200;
 const searchBatchLength = 2_000;
@@ -75,7 +76,7 @@ export const collections: Readonly<Record<string, CollectionKind>> = {
     hasPositions: true,
     read: async (name, from) => {
       const start = Number(from);
-      const found = await run('ZRANGE', toArg(name), start, start + pageLength - 1, 'REV', 'WITHSCORES');
+      const found = await run('ZRANGE', name, start, start + pageLength - 1, 'REV', 'WITHSCORES');
       return toPage(parseScores(found), start);
     },
     find: searchByScan('ZSCAN', parseScores),
@@ -96,7 +97,7 @@ function parsePairs(reply: Reply): readonly Element[] {
 async function withExpiries(name: string, { elements: fields, next }: Page): Promise<Page> {
   if (fields.length === 0) return { elements: fields, next };
   const times = toList(
-    await run('HPEXPIRETIME', toArg(name), 'FIELDS', fields.length, ...fields.map(({ id }) => toArg(id))),
+    await run('HPEXPIRETIME', name, 'FIELDS', fields.length, ...fields.map(({ id }) => id)),
   );
   const elements = fields.map(({ id, cells }, at) => {
     const expiresAtMs = Number(times[at]) > 0 ? Number(times[at]) : undefined;
@@ -126,7 +127,7 @@ async function scanPage(
   parseElements: (reply: Reply) => readonly Element[],
   options: readonly Arg[] = ['COUNT', pageLength],
 ): Promise<Page> {
-  const [cursor, found = null] = toList(await run(scan, toArg(name), from, ...options));
+  const [cursor, found = null] = toList(await run(scan, name, from, ...options));
   const next = toText(cursor);
   return { elements: parseElements(found), next: next === '0' ? undefined : next };
 }
@@ -152,15 +153,19 @@ function searchByScan(
   parseElements: (reply: Reply) => readonly Element[],
 ): CollectionKind['find'] {
   return (name, from, text) => {
-    const pattern = toSearchGlob(text.includes('*') ? text : `*${text}*`);
+    // An escape may stand for a byte or for itself, so the node lets anything pass there.
+    const pattern = toSearchGlob((text.includes('*') ? text : `*${text}*`).replaceAll(/\\x[\da-f]{2}/g, '*'));
     const options = ['MATCH', pattern, 'COUNT', searchBatchLength];
-    return search(from, (cursor) => scanPage(scan, name, cursor, parseElements, options));
+    const isMatch = createMatcher(text);
+    const parseMatches = (reply: Reply): readonly Element[] =>
+      parseElements(reply).filter(({ id }) => isMatch(id));
+    return search(from, (cursor) => scanPage(scan, name, cursor, parseMatches, options));
   };
 }
 
 async function readItems(name: string, start: number, length: number): Promise<Page> {
   const first = Math.max(0, start - 1);
-  const items = toList(await run('LRANGE', toArg(name), first, start + length)).map(toText);
+  const items = toList(await run('LRANGE', name, first, start + length)).map(toText);
   const elements = items.map((item, at) => ({
     id: String(first + at),
     cells: [item],
@@ -175,20 +180,25 @@ async function readItems(name: string, start: number, length: number): Promise<P
 
 /** Redis cannot search in list items, so the page reads and filters them. */
 function searchItems(name: string, from: string, text: string): Promise<Page> {
-  const source = text.replaceAll(/[$()+.?[\\\]^{|}]/g, String.raw`\$&`).replaceAll(/\*+/g, '.*');
-  const pattern = new RegExp(text.includes('*') ? `^${source}$` : source, 's');
+  const isMatch = createMatcher(text);
   return search(from, async (cursor) => {
     const { elements, next } = await readItems(name, Number(cursor), searchBatchLength);
-    const matches = elements.filter(({ cells: [item = ''] }) => pattern.test(item));
+    const matches = elements.filter(({ cells: [item = ''] }) => isMatch(item));
     return { elements: matches.slice(0, pageLength), next: matches[pageLength]?.id ?? next };
   });
+}
+
+/** Tests whether an element matches a search text, as it is stored or as it is shown. */
+function createMatcher(text: string): (element: string) => boolean {
+  const source = text.replaceAll(/[$()+.?[\\\]^{|}]/g, String.raw`\$&`).replaceAll(/\*+/g, '.*');
+  const pattern = new RegExp(text.includes('*') ? `^${source}$` : source, 's');
+  return (element) => pattern.test(element) || pattern.test(escapeName(element));
 }
 
 /** Returns why the edits cannot be saved, or an empty string. It refuses every argument that a command would refuse. */
 export function validateEdits(kind: CollectionKind, edits: readonly Edit[]): string {
   for (const { before, after = [] } of edits) {
     for (const [at, cell] of after.entries()) {
-      if (!isValidArg(cell)) return 'The text after “base64:” must be base64.';
       if (kind.columns[at] === 'Score' && !isScore(cell))
         return 'A score must be a number that fits a double.';
       if (kind.columns[at] === 'Expires' && cell !== before?.cells[at] && parseDurationMs(cell) === undefined)
@@ -197,15 +207,6 @@ export function validateEdits(kind: CollectionKind, edits: readonly Edit[]): str
   }
   const duplicate = findDuplicateName(kind.planner, edits);
   return duplicate === undefined ? '' : `The ${kind.element} “${duplicate}” appears twice.`;
-}
-
-function isValidArg(text: string): boolean {
-  try {
-    toArg(text);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 function isScore(text: string): boolean {
@@ -250,11 +251,8 @@ export function rebaseEdit(before: Element, after: Edit['after'], column: number
 
 /** Formats a command as a user would type it. */
 export function formatCommand(name: string, [command = '', ...args]: Call): string {
-  return [formatArg(command), name, ...args.map(formatArg)]
-    .map((arg) => (arg === '' || /[\s"']/.test(arg) ? JSON.stringify(arg) : arg))
+  return [command, name, ...args]
+    .map(String)
+    .map((arg) => (arg === '' || /[\s"']/.test(arg) || escapeName(arg) !== arg ? quote(arg) : arg))
     .join(' ');
-}
-
-function formatArg(arg: Arg): string {
-  return typeof arg === 'object' ? `base64:${arg.base64}` : String(arg);
 }

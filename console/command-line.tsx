@@ -3,11 +3,10 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { CommandsPage } from '../src/api/console-schemas.ts';
-import { quoteBytes } from './escapes.ts';
-import { toKeyBytes } from './key-names.ts';
+import { quote } from './escapes.ts';
 import { loadItem, storeItem } from './session.ts';
 import { parseArgs } from './parse-args.ts';
-import { fetchJson, isError, errorMessage, runAll, type Reply } from './api-client.ts';
+import { fetchJson, isError, errorMessage, runAll, toText, type Reply } from './api-client.ts';
 import { usePolling } from './use-polling.ts';
 
 interface OutputEntry {
@@ -50,8 +49,9 @@ export function CommandLine({ node }: { readonly node: string }): JSX.Element {
     const startMs = performance.now();
     let output: string;
     try {
-      const [reply = null] = await runAll([parseArgs(command)], AbortSignal.timeout(timeoutMs));
-      output = formatReply(reply);
+      const args = parseArgs(command);
+      const [reply = null] = await runAll([args], AbortSignal.timeout(timeoutMs));
+      output = formatReply(reply) + explainReply(args, reply);
     } catch (error) {
       output = `(error) ${errorMessage(error)}`;
     }
@@ -132,23 +132,29 @@ function Output({ text }: { readonly text: string }): JSX.Element {
 
 function isFlushCommand(line: string): boolean {
   try {
-    const [name] = parseArgs(line);
-    return typeof name === 'string' && /^flush(?:all|db)$/i.test(name);
+    return /^flush(?:all|db)$/i.test(parseArgs(line)[0] ?? '');
   } catch {
     // A line that cannot be parsed is never executed.
     return false;
   }
 }
 
-/** Formats a reply as `redis-cli` does. */
+/** Explains a reply that differs from the one on a Redis connection; empty for any other. */
+function explainReply([name = '', ...args]: readonly string[], reply: Reply): string {
+  if (/^select$/i.test(name)) return '\nHere, put the database before the key, as in GET @db3/cart.';
+  const isBlocking =
+    /^b(?:[lr]pop|lm|z)/i.test(name) || (/^xread/i.test(name) && args.some((arg) => /^block$/i.test(arg)));
+  return isBlocking && reply === null ? '\nHere, a blocking command does not wait.' : '';
+}
+
+/** Formats a reply as `redis-cli` does, except that JSON cannot tell a status such as `OK`, or an integer beyond 2^53, from a string. */
 function formatReply(reply: Reply, indent = ''): string {
   if (reply === null) return '(nil)';
   if (typeof reply === 'number') return `(integer) ${reply}`;
   // A reply of several lines, such as that of `INFO`, is for reading. Every other string can be copied into a command.
-  if (typeof reply === 'string')
-    return indent === '' && reply.includes('\n') ? reply : quoteBytes(new TextEncoder().encode(reply));
+  if (typeof reply === 'string') return indent === '' && reply.includes('\n') ? reply : quote(reply);
   if (isError(reply)) return `(error) ${reply.error}`;
-  if ('base64' in reply) return quoteBytes(toKeyBytes(`base64:${reply.base64}`));
+  if ('base64' in reply) return quote(toText(reply));
   if (reply.length === 0) return '(empty array)';
   const width = String(reply.length).length;
   return reply

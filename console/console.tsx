@@ -12,7 +12,7 @@ import { useCluster } from './cluster.ts';
 import { draftCount, mayDropDrafts } from './drafts.ts';
 import { escapeRenderedText } from './escaped-text.ts';
 import { Alarm, Header } from './health.tsx';
-import { toDisplayName } from './key-names.ts';
+import { percentDecode, percentEncode, toName } from './key-names.ts';
 import { KeyView } from './key-view.tsx';
 import { Keys, useKeyTree } from './keys.tsx';
 import { Login, takeLoginFromUrl } from './login.tsx';
@@ -72,7 +72,7 @@ function Console(): JSX.Element {
     isPristine.current = false;
     setSelected(name);
     setPane('value');
-    history.replaceState(null, '', name === '' ? location.pathname : `#key=${encodeURIComponent(name)}`);
+    history.replaceState(null, '', name === '' ? location.pathname : `#key=${percentEncode(name)}`);
   };
   const select = (name: string): void => open(name === selected || mayDropDrafts() ? name : selected);
   useWindowEvents(select);
@@ -121,8 +121,7 @@ function Console(): JSX.Element {
             ring={ring}
             snapshot={snapshot}
             failures={snapshot.requests.failed.filter(
-              (request) =>
-                (request.key ?? request.key_base64) !== undefined && toDisplayName(request) === selected,
+              (request) => (request.key ?? request.key_base64) !== undefined && toName(request) === selected,
             )}
           />
         )}
@@ -185,11 +184,7 @@ function useWindowEvents(onKey: (name: string) => void): void {
 /** Reads the selected key from the URL fragment. The key is kept in the URL so that a link or a reload opens the same key. */
 function readKeyFromUrl(): string {
   const [, name = ''] = /^#key=(.+)$/.exec(location.hash) ?? [];
-  try {
-    return decodeURIComponent(name);
-  } catch {
-    return '';
-  }
+  return percentDecode(name);
 }
 
 /**
@@ -211,9 +206,15 @@ function handleShortcut(event: KeyboardEvent): void {
     const next = targets.at((at + (event.shiftKey ? -1 : 1)) % targets.length);
     document.querySelector<HTMLElement>(next?.[1] ?? '#key')?.focus();
   } else if (isCommand && event.key === 'k') document.getElementById('key')?.focus();
-  else if (isCommand && event.key === 's') document.getElementById('write')?.click();
-  else return;
+  else if (isCommand && event.key === 's') {
+    if (!event.repeat) document.querySelector<HTMLElement>('#write[aria-keyshortcuts]')?.click();
+  } else if (!isHeldEnter(event)) return;
   event.preventDefault();
+}
+
+/** A held Enter key would press a button, or submit a form, again and again. */
+function isHeldEnter({ key, repeat, target }: KeyboardEvent): boolean {
+  return key === 'Enter' && repeat && !(target instanceof HTMLTextAreaElement);
 }
 
 escapeRenderedText();

@@ -13,5 +13,6 @@ export interface EditorProps {
   /** An opaque string that changes whenever the key is modified. */
   readonly version: string;
   readonly canWrite: boolean;
-  readonly onSaved: () => void;
+  /** Reads the key's metadata again, and resolves once it is shown. */
+  readonly onSaved: () => Promise<void>;
 }

@@ -5,7 +5,7 @@
  * never briefly empty. An empty collection is deleted, and its expiry is lost.
  */
 
-import { toArg, type Arg } from './api-client.ts';
+import { type Arg } from './api-client.ts';
 import { parseDurationMs } from './format.ts';
 
 /** A collection element as a table row with editable cells. */
@@ -85,7 +85,7 @@ function writeField(
   [name = '', value = '', expires = '']: readonly string[],
   before: Element | undefined,
 ): Call {
-  const field = [toArg(name), toArg(value)];
+  const field = [name, value];
   if (before?.expiresAtMs !== undefined && expires === before.cells[2])
     return [
       'HSETEX',
@@ -102,7 +102,7 @@ export const setPlanner: Planner = createNamedPlanner({
   nameIndex: 0,
   read: 'SISMEMBER',
   reply: (cells) => (cells === undefined ? '0' : '1'),
-  write: (cells) => ['SADD', ...cells.map(toArg)],
+  write: (cells) => ['SADD', ...cells],
   remove: 'SREM',
 });
 
@@ -111,7 +111,7 @@ export const sortedSetPlanner: Planner = createNamedPlanner({
   column: 0,
   read: 'ZSCORE',
   reply: (cells) => cells?.[0],
-  write: (cells) => ['ZADD', ...cells.map(toArg)],
+  write: (cells) => ['ZADD', ...cells],
   remove: 'ZREM',
 });
 
@@ -130,7 +130,7 @@ export const listPlanner: Planner = {
           })),
     );
     const writes = edits.map(({ before, after }) => {
-      const item = after === undefined ? removedItem : toArg(after[0] ?? '');
+      const item = after === undefined ? removedItem : (after[0] ?? '');
       return before === undefined ? ['RPUSH', item] : ['LSET', before.id, item];
     });
     const removed = edits.filter(({ after }) => after === undefined).length;
@@ -154,20 +154,20 @@ function createNamedPlanner({ nameIndex, column, read, reply, write, remove }: N
     const checks: Check[] = [];
     for (const [edit, { before, after }] of edits.entries()) {
       if (before !== undefined)
-        checks.push({ edit, column, call: [read, toArg(before.id)], expected: reply(before.cells) });
+        checks.push({ edit, column, call: [read, before.id], expected: reply(before.cells) });
       if (before?.cells[expiryColumn] !== undefined) {
-        const call = ['HPEXPIRETIME', 'FIELDS', 1, toArg(before.id)];
+        const call = ['HPEXPIRETIME', 'FIELDS', 1, before.id];
         checks.push({ edit, column: expiryColumn, call, expected: String(before.expiresAtMs ?? -1) });
       }
       const unusedName = after && nameOf(after);
       if (unusedName !== undefined && !oldNames.has(unusedName))
-        checks.push({ edit, call: [read, toArg(unusedName)], expected: reply(undefined), unusedName });
+        checks.push({ edit, call: [read, unusedName], expected: reply(undefined), unusedName });
     }
     const removed = [...oldNames].filter((name) => !newNames.has(name));
     const writes = edits.flatMap(({ before, after }) => (after === undefined ? [] : [write(after, before)]));
     // A cluster at an old compatibility level refuses expiring fields, which must happen before any write.
     writes.sort(([left], [right]) => Number(right === 'HSETEX') - Number(left === 'HSETEX'));
-    return { checks, calls: [...writes, ...removed.map((name) => [remove, toArg(name)])] };
+    return { checks, calls: [...writes, ...removed.map((name) => [remove, name])] };
   };
   return { plan, nameOf };
 }

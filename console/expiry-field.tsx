@@ -1,12 +1,13 @@
 /** The field for a key's expiry. Its draft is saved together with the value, or alone by its own button. */
 
 import { createContext, type JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { formatDuration } from '../src/core/text/format-duration.ts';
 import { ActionButton } from './action-button.tsx';
+import { isOutcomeUnknown } from './api-client.ts';
 import { useDraft } from './drafts.ts';
 import { formatTime, parseDurationMs } from './format.ts';
-import { ExpiryConflictError, saveExpiry, type ExpiryEdit } from './save.ts';
+import { ExpiryConflictError, recordSave, saveExpiry, type ExpiryEdit } from './save.ts';
 
 export interface ExpiryDraft {
   /** The stored expiry as text, such as `in 4 d 9 h` or `never`. */
@@ -14,17 +15,34 @@ export interface ExpiryDraft {
   /** What the user has typed; undefined if the expiry is unedited. */
   readonly text: string | undefined;
   readonly errorText: string;
+  /** Whether the last save has found another expiry than the user had seen. */
+  readonly isConflicting: boolean;
   readonly setText: (text: string | undefined) => void;
+  /** The countdown stands still while its field has the focus. */
+  readonly setFocused: (isFocused: boolean) => void;
   /** Calls `write` with the edit, if any, and drops the draft once `write` resolves to true. By default, saves only the expiry. */
   readonly save: (write?: (expiry: ExpiryEdit | undefined) => Promise<boolean>) => Promise<void>;
 }
 
 export const ExpiryContext = createContext<ExpiryDraft | undefined>(undefined);
 
-export function useExpiryDraft(name: string, atMs: number | undefined, onSaved: () => void): ExpiryDraft {
-  const [draft, setDraft] = useState<{ readonly text: string; readonly seenAtMs: number | undefined }>();
+interface Draft {
+  readonly text: string;
+  readonly seenAtMs: number | undefined;
+  readonly isConflicting?: true;
+}
+
+export function useExpiryDraft(
+  name: string,
+  atMs: number | undefined,
+  onSaved: () => Promise<void>,
+): ExpiryDraft {
+  const [draft, setDraft] = useState<Draft>();
+  const [isFocused, setFocused] = useState(false);
   useDraft(draft !== undefined);
-  const storedText = atMs === undefined ? 'never' : `in ${formatDuration(atMs - Date.now())}`;
+  const shown = useRef({ atMs, nowMs: Date.now() });
+  if (!isFocused || shown.current.atMs !== atMs) shown.current = { atMs, nowMs: Date.now() };
+  const storedText = atMs === undefined ? 'never' : `in ${formatDuration(atMs - shown.current.nowMs)}`;
   const ttlMs = draft && parseDurationMs(draft.text);
   const errorText =
     draft !== undefined && ttlMs === undefined
@@ -34,14 +52,15 @@ export function useExpiryDraft(name: string, atMs: number | undefined, onSaved: 
     const expiry = draft && ttlMs !== undefined ? { seenAtMs: draft.seenAtMs, ttlMs } : undefined;
     try {
       if (write !== undefined && !(await write(expiry))) return;
-      if (write === undefined && expiry !== undefined) await saveExpiry(name, expiry);
+      if (write === undefined && expiry !== undefined) await saveExpiry(name, expiry).then(onSaved);
     } catch (error) {
+      if (isOutcomeUnknown(error)) recordSave(name, 'unknown');
       if (error instanceof ExpiryConflictError)
-        setDraft((current) => current && { ...current, seenAtMs: error.actualAtMs });
+        setDraft((current) => current && { ...current, seenAtMs: error.actualAtMs, isConflicting: true });
       throw error;
     }
+    recordSave(name, 'saved');
     setDraft((current) => (current === draft ? undefined : current));
-    onSaved();
   };
   // The displayed duration is rounded, so saving it unedited would shift the expiry.
   const setText = (text: string | undefined): void =>
@@ -50,7 +69,8 @@ export function useExpiryDraft(name: string, atMs: number | undefined, onSaved: 
         ? undefined
         : { seenAtMs: atMs, ...draft, text },
     );
-  return { storedText, text: draft?.text, errorText, setText, save };
+  const isConflicting = draft?.isConflicting === true;
+  return { storedText, text: draft?.text, errorText, isConflicting, setText, setFocused, save };
 }
 
 export function ExpiryField({
@@ -76,11 +96,20 @@ export function ExpiryField({
           readOnly={!canWrite}
           value={draft.text ?? draft.storedText}
           onInput={({ currentTarget }) => draft.setText(currentTarget.value)}
+          onFocus={() => draft.setFocused(true)}
+          onBlur={() => draft.setFocused(false)}
         />
       </label>
       {draft.text !== undefined && exists ? (
-        <ActionButton disabled={draft.errorText !== ''} action={() => draft.save()} onOutcome={setFailure}>
-          Set
+        // After a conflict, the button is a new element that Enter in the field does not press.
+        <ActionButton
+          key={draft.isConflicting}
+          type={draft.isConflicting ? 'button' : 'submit'}
+          disabled={draft.errorText !== ''}
+          action={() => draft.save()}
+          onOutcome={setFailure}
+        >
+          {draft.isConflicting ? 'Set yours' : 'Set'}
         </ActionButton>
       ) : (
         atMs !== undefined && <span class="faint wide">{formatTime(atMs)}</span>

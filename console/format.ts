@@ -32,12 +32,14 @@ export function parseDurationMs(text: string): number | undefined {
   return ms >= 1 && ms <= durationMsMax ? Math.round(ms) : undefined;
 }
 
-/** Formats a time as `14:03:02`, preceded by the date unless it is today. */
+/** Formats a time as `14:03:02`, preceded by the date unless it is today. A date in another year has the year. */
 export function formatTime(ms: number): string {
   const date = new Date(ms);
   const time = date.toLocaleTimeString('en-GB');
-  if (date.toDateString() === new Date().toDateString()) return time;
-  return `${date.toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })}, ${time}`;
+  const now = new Date();
+  if (date.toDateString() === now.toDateString()) return time;
+  const year = date.getFullYear() === now.getFullYear() ? undefined : 'numeric';
+  return `${date.toLocaleDateString('en-GB', { day: 'numeric', month: 'short', year })}, ${time}`;
 }
 
 /** Formats a count as `1,204`. Counts of 10,000 or more are abbreviated, as in `902k`. */

@@ -12,7 +12,7 @@ import type { Finding, TrafficPage } from '../src/api/traffic-schemas.ts';
 import type { Member, RecentRequest, Readiness, ClusterSnapshot } from './cluster-snapshot.ts';
 import { escapeName } from './escapes.ts';
 import { countFailed } from './failure-counts.ts';
-import { toDisplayName } from './key-names.ts';
+import { toName } from './key-names.ts';
 import { hasFailures, listFindings, summariseLastMinute } from './traffic.ts';
 import { formatLatency, joinNames, formatTime } from './format.ts';
 
@@ -459,9 +459,7 @@ function describeAffectedClient(
 function describeKeys(requests: readonly RecentRequest[]): string {
   const names = [
     ...new Set(
-      requests.flatMap((request) =>
-        'key' in request || 'key_base64' in request ? toDisplayName(request) : [],
-      ),
+      requests.flatMap((request) => ('key' in request || 'key_base64' in request ? toName(request) : [])),
     ),
   ];
   const [first] = names;

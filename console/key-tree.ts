@@ -6,9 +6,9 @@
 
 import { inflect } from '../src/core/text/pluralize.ts';
 import type { TreePage } from '../src/api/console-schemas.ts';
-import { escapeBytes } from './escapes.ts';
+import { escapeName } from './escapes.ts';
 import { escapeGlob, toSearchGlob } from './format.ts';
-import { percentEncode, toDisplayName, toKeyBytes } from './key-names.ts';
+import { fromBytes, isBinary, percentEncode, toBytes, toName } from './key-names.ts';
 import { fetchJson, errorMessage } from './api-client.ts';
 
 /** A row of the tree. Clicking a `more` row resumes a paused scan. */
@@ -41,6 +41,7 @@ const databasePrefixes = Array.from({ length: 15 }, (_, index) => `@db${index + 
 /** The keys under one prefix, or the results of one query of a search. */
 class Listing {
   readonly query: string;
+  readonly startedAtMs = Date.now();
   readonly keys = new Set<string>();
   readonly scannedCounts = new Map<string, number>();
   /** Key counts per top-level branch. The node includes them in the first page of a multi-page listing. */
@@ -135,9 +136,9 @@ class Listing {
   }
 
   #add({ keys, branches, share: progress, cursor, more_branches: hasMore }: TreePage): void {
-    for (const key of keys) this.keys.add(toDisplayName(key));
+    for (const key of keys) this.keys.add(toName(key));
     for (const branch of branches) {
-      const name = toDisplayName(branch);
+      const name = toName(branch);
       if (branch.seen > 0) this.scannedCounts.set(name, (this.scannedCounts.get(name) ?? 0) + branch.seen);
       if (hasMore === false || branch.seen === 0) this.reportedCounts.set(name, branch.about);
     }
@@ -175,7 +176,7 @@ export class KeyTree {
 
   /** Expands the branches that lead to an existing key, and shows the key even if the scan has not reached it yet. */
   reveal(name: string): void {
-    if (name.startsWith('base64:')) return;
+    if (isBinary(name)) return;
     let prefix = '';
     for (const branch of listBranches(name)) {
       this.#open.get(prefix)?.reveal({ name: branch, isBranch: true });
@@ -237,6 +238,11 @@ export class KeyTree {
         .map((name): Row => ({ kind: 'key', name, level: 1, label: toLabel(name, '') })),
       ...buildMoreRow('', 1, listing),
     ];
+  }
+
+  /** When the scan that `status` describes has started. */
+  get listedAtMs(): number {
+    return (this.#slowestQuery ?? this.#open.get(''))?.startedAtMs ?? 0;
   }
 
   /** The status line: the exact or estimated number of keys, the progress of a search, or an error. */
@@ -320,7 +326,6 @@ export class KeyTree {
 
 /** The query parameters that find `text` as a stored name, and as the application's name in each of `databases`. */
 function listFilters(text: string, databases: readonly string[]): readonly string[] {
-  if (text.startsWith('base64:')) return [`prefix=${percentEncode(text)}`];
   // Text without a wildcard is treated as a prefix.
   const search = text.includes('*') ? text : `${text}*`;
   const prefixes = /^(?:\*|@db\d+\/)/.test(search) ? [''] : ['', ...databases];
@@ -340,7 +345,7 @@ function listFilters(text: string, databases: readonly string[]): readonly strin
 
 /** The part of a name below its branch. */
 function toLabel(name: string, prefix: string): string {
-  return escapeBytes(toKeyBytes(name).subarray(toKeyBytes(prefix).length));
+  return escapeName(fromBytes(toBytes(name).subarray(toBytes(prefix).length)));
 }
 
 /** Returns the branches that contain a key. For `cart/old/1`, these are `cart/` and `cart/old/`. */

@@ -10,7 +10,7 @@ import { formatName } from './escapes.ts';
 import { ExpiryContext, ExpiryField, useExpiryDraft } from './expiry-field.tsx';
 import { toKeyFields } from './key-names.ts';
 import { types } from './keys.tsx';
-import { isError, post, run, runAll, toArg } from './api-client.ts';
+import { isError, post, run, runAll } from './api-client.ts';
 import { filterQueues } from './queue-search.ts';
 import { QueueValue } from './queue-value.tsx';
 import { findJob } from './queues.ts';
@@ -41,9 +41,13 @@ interface KeyState extends ValueMetadata {
 export function KeyView({ name, canWrite, onFound, onQueue, onDeleted }: KeyViewProps): JSX.Element {
   const [failure, setFailure] = useState('');
   const [reloads, setReloads] = useState(0);
-  const { value: metadata, errorText: readError } = usePolling(() => fetchState(name), [reloads], refreshMs);
+  const {
+    value: metadata,
+    errorText: readError,
+    refresh,
+  } = usePolling(() => fetchState(name), [], refreshMs);
   const { editor, notice, chooseNewType } = useEditor(metadata);
-  const reload = (): void => setReloads((count) => count + 1);
+  const reload = (): Promise<void> => refresh().then(() => setReloads((count) => count + 1));
   const atMs = metadata?.expires_at ?? undefined;
   const expiry = useExpiryDraft(name, atMs, reload);
   const errorText = failure || readError || notice;
@@ -76,7 +80,7 @@ export function KeyView({ name, canWrite, onFound, onQueue, onDeleted }: KeyView
             name={name}
             editor={editor}
             metadata={metadata}
-            version={`${metadata.version} ${reloads}`}
+            version={`${metadata.version} ${atMs} ${reloads}`}
             canWrite={canWrite}
             onSaved={reload}
           />
@@ -107,12 +111,17 @@ function useEditor(state: KeyState | undefined): {
   };
   let change = '';
   if (state?.editor === undefined) change = existed ? 'has been deleted, or has expired' : '';
-  else if (!isSameEditor(state.editor)) change = `now holds another type (${state.editor})`;
+  else if (!isSameEditor(state.editor)) change = describeNewEditor(editor, state.editor);
   return {
     editor,
     notice: change && `This key ${change}. Your unsaved changes are still below.`,
     chooseNewType,
   };
+}
+
+function describeNewEditor(from: string, to: string): string {
+  if (to === 'siblings') return 'now has several values';
+  return from === 'siblings' && isString(to) ? 'now has only one value' : `now holds another type (${to})`;
 }
 
 function isString(editor: string): boolean {
@@ -146,7 +155,7 @@ async function fetchState(name: string): Promise<KeyState | undefined> {
   if (key?.type !== null) return key && { ...key, editor: (key.values ?? 1) > 1 ? 'siblings' : key.type };
   if ((await filterQueues([name])).length > 0) return { ...key, editor: 'queue' };
   // `keys/about` gives a forbidden key the same reply as a missing one.
-  const [reply] = await runAll([['EXISTS', toArg(name)]]);
+  const [reply] = await runAll([['EXISTS', name]]);
   const isForbidden = isError(reply) && reply.error.startsWith('NOPERM');
   return { ...key, editor: isForbidden ? 'forbidden' : undefined };
 }
@@ -160,7 +169,7 @@ async function deleteKey(name: string, onDeleted: () => void): Promise<string | 
       return `This key is a job, which BullMQ would go on counting. Open ${queue}, and remove the job there.`;
   if (!confirm(`Delete ${formatName(name)}${draftCount.value > 0 ? ', and your unsaved changes' : ''}?`))
     return;
-  await run('DEL', toArg(name));
+  await run('DEL', name);
   onDeleted();
 }
 

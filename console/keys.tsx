@@ -8,11 +8,11 @@ import type { KeyInfoPage } from '../src/api/console-schemas.ts';
 import { formatName } from './escapes.ts';
 import { KeyLabel } from './key-label.tsx';
 import { KeyTree, type Row } from './key-tree.ts';
-import { toKeyFields, toDisplayName } from './key-names.ts';
+import { toKeyFields, toName } from './key-names.ts';
 import { NewKey } from './new-key.tsx';
 import { post } from './api-client.ts';
 import type { QueueCounts } from './queues.ts';
-import { formatCount } from './format.ts';
+import { formatCount, formatTime } from './format.ts';
 
 export interface KeyMetadata {
   readonly type: string | null;
@@ -104,7 +104,10 @@ export function Keys(props: KeysProps): JSX.Element {
       </div>
       <Tree {...props} rows={tree.rows.map((row) => toQueueRow(row, queues) ?? row)} />
       <p class="small faint">
-        <span role="status">{tree.status}</span>
+        <span role="status">
+          {isIdle() && `As of ${formatTime(tree.listedAtMs)}: `}
+          {tree.status}
+        </span>
         <kbd>Ctrl K to find</kbd>
       </p>
     </section>
@@ -286,7 +289,7 @@ function useKeyMetadata(names: readonly string[], selected: string): ReadonlyMap
       post<KeyInfoPage>('keys/about', { keys: staleNames.map(toKeyFields) }).then(
         ({ keys }) =>
           setMetadata((previous) => {
-            const entries = keys.map((key) => [toDisplayName(key), { ...key, atMs: Date.now() }] as const);
+            const entries = keys.map((key) => [toName(key), { ...key, atMs: Date.now() }] as const);
             return new Map<string, KeyMetadata & { readonly atMs: number }>([
               ...(previous.size > 5_000 ? [] : previous),
               ...entries,

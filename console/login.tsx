@@ -6,7 +6,7 @@ import type { UserPage } from '../src/api/console-schemas.ts';
 import { ActionButton } from './action-button.tsx';
 import { errorMessage, send } from './api-client.ts';
 import { mayDropDrafts } from './drafts.ts';
-import { toBase64 } from './key-names.ts';
+import { percentDecode, toBase64 } from './key-names.ts';
 import { session, startSession, type Session } from './session.ts';
 
 export function Login({ isRequired, message }: NonNullable<Session['login']>): JSX.Element {
@@ -75,7 +75,10 @@ export function UserMenu({ user }: { readonly user: UserPage | undefined }): JSX
     if (mayDropDrafts()) session.value = { authorization, login: { isRequired: false, message: '' } };
   };
   const logOut = (): void => {
-    if (mayDropDrafts()) startSession({ authorization: undefined });
+    if (!mayDropDrafts()) return;
+    // The name of the open key is the user's data too.
+    history.replaceState(null, '', location.pathname);
+    startSession({ authorization: undefined });
   };
   return (
     <>
@@ -105,23 +108,12 @@ export function takeLoginFromUrl(): boolean {
   const { username, password, origin, pathname, hash } = new URL(document.URL);
   if (password === '') return false;
   startSession({
-    authorization: toAuthorization(decodeUrlPart(username), decodeUrlPart(password)),
+    authorization: toAuthorization(percentDecode(username), percentDecode(password)),
   });
   location.replace(origin + pathname + hash);
   return true;
 }
 
-/** A browser leaves a typed `%` as it is, so a part that is not validly encoded is meant literally. */
-function decodeUrlPart(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
-  }
-}
-
 function toAuthorization(name: string, secret: string): string {
-  return name === ''
-    ? `Bearer ${secret}`
-    : `Basic ${toBase64(new TextEncoder().encode(`${name}:${secret}`))}`;
+  return name === '' ? `Bearer ${secret}` : `Basic ${toBase64(`${name}:${secret}`)}`;
 }

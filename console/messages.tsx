@@ -6,8 +6,8 @@ import { pluralize } from '../src/core/text/pluralize.ts';
 import { ActionButton } from './action-button.tsx';
 import { ApiError, errorMessage, fetchJson, send } from './api-client.ts';
 import { formatName } from './escapes.ts';
-import { formatTime } from './format.ts';
-import { toDisplayName } from './key-names.ts';
+import { formatTime, joinNames } from './format.ts';
+import { fromBase64 } from './key-names.ts';
 import { Table } from './table.tsx';
 
 type MessageEvent = Partial<Record<'channel' | 'channel_base64' | 'message' | 'message_base64', string>>;
@@ -21,11 +21,14 @@ interface ReceivedMessage {
 
 const messagesMax = 200;
 const reconnectMs = 2_000;
+/** Applies if a proxy drops `X-Keep-Alive-Ms`. */
+const defaultKeepAliveMs = 3_000;
 
-export function Messages(): JSX.Element {
+/** `silentNodes` are the peers that this page's node does not hear from. */
+export function Messages({ silentNodes }: { readonly silentNodes: readonly string[] }): JSX.Element {
   const [pattern, setPattern] = useState('*');
   const [activePattern, setActivePattern] = useState('*');
-  const { messages, status } = useSubscription(activePattern);
+  const { messages, status } = useSubscription(activePattern, joinNames(silentNodes));
   const receivedCount = messages[0]?.number ?? 0;
   const listen = (event: Event): void => {
     event.preventDefault();
@@ -98,39 +101,47 @@ function Publisher(): JSX.Element {
   );
 }
 
-function useSubscription(pattern: string): {
+function useSubscription(
+  pattern: string,
+  silentNodes: string,
+): {
   readonly messages: readonly ReceivedMessage[];
   readonly status: string;
 } {
   const [messages, setMessages] = useState<readonly ReceivedMessage[]>([]);
-  const [status, setStatus] = useState('Connecting…');
+  const [problem, setProblem] = useState('connecting…');
+  /** When the latest gap ended; undefined if there has been none. */
+  const [gapEndMs, setGapEndMs] = useState<number>();
+  useEffect(() => (silentNodes === '' ? undefined : () => setGapEndMs(Date.now())), [silentNodes]);
   useEffect(() => {
     const controller = new AbortController();
     const { signal } = controller;
     const add = (event: MessageEvent): void => {
-      const channel = formatName(
-        event.channel === undefined
-          ? `base64:${event.channel_base64}`
-          : toDisplayName({ key: event.channel }),
-      );
-      const next = { atMs: Date.now(), channel, message: event.message ?? `base64:${event.message_base64}` };
+      const channel = formatName(event.channel ?? fromBase64(event.channel_base64 ?? ''));
+      const next = {
+        atMs: Date.now(),
+        channel,
+        message: event.message ?? fromBase64(event.message_base64 ?? ''),
+      };
       setMessages((previous) =>
         [{ ...next, number: (previous[0]?.number ?? 0) + 1 }, ...previous].slice(0, messagesMax),
       );
     };
     void (async () => {
-      for (
-        let gap = '';
-        !signal.aborted;
-        gap = ` Messages before ${formatTime(Date.now())} may be missing.`
-      ) {
+      for (let isFirst = true; !signal.aborted; isFirst = false) {
+        const attempt = new AbortController();
         try {
-          const reply = await send(`messages?pattern=${encodeURIComponent(pattern)}`, { signal });
-          setStatus(`Listening to ${pattern}.${gap}`);
+          const reply = await send(`messages?pattern=${encodeURIComponent(pattern)}`, {
+            signal: AbortSignal.any([signal, attempt.signal]),
+          });
+          if (reply.headers.has('x-cut-off')) throw new Error('the node is cut off from the others');
+          setProblem('');
+          if (!isFirst) setGapEndMs(Date.now());
           await readEvents(reply, add);
         } catch (error) {
           if (signal.aborted) return;
-          setStatus(`Not listening to ${pattern}: ${errorMessage(error)}`);
+          attempt.abort();
+          setProblem(errorMessage(error));
           if (error instanceof ApiError && error.status < 500) return;
         }
         await new Promise((resolve) => setTimeout(resolve, reconnectMs));
@@ -138,15 +149,30 @@ function useSubscription(pattern: string): {
     })();
     return () => controller.abort();
   }, [pattern]);
-  return { messages, status };
+  if (problem !== '') return { messages, status: `Not listening to ${pattern}: ${problem}` };
+  const sentences = [
+    `Listening to ${pattern}.`,
+    silentNodes === '' ? [] : `Messages that are published through ${silentNodes} may be missing.`,
+    gapEndMs === undefined ? [] : `Messages before ${formatTime(gapEndMs)} may be missing.`,
+  ];
+  return { messages, status: sentences.flat().join(' ') };
 }
 
-/** Reads server-sent events until the stream ends, and then throws. `EventSource` cannot send credentials in a header. */
-async function readEvents({ body }: Response, onEvent: (event: MessageEvent) => void): Promise<never> {
+/** Reads server-sent events until the stream ends or misses two keep-alives, and then throws. `EventSource` cannot send credentials in a header. */
+async function readEvents(
+  { body, headers }: Response,
+  onEvent: (event: MessageEvent) => void,
+): Promise<never> {
   const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
+  const keepAliveMs = Number(headers.get('x-keep-alive-ms')) || defaultKeepAliveMs;
   for (let rest = ''; ;) {
-    const { value } = (await reader?.read()) ?? {};
-    if (value === undefined) throw new Error('the node has closed the stream');
+    let reason = 'the node has closed the stream';
+    const timer = setTimeout(() => {
+      reason = 'the node is silent';
+      reader?.cancel().catch(() => undefined);
+    }, 2 * keepAliveMs);
+    const { value } = (await reader?.read().finally(() => clearTimeout(timer))) ?? {};
+    if (value === undefined) throw new Error(reason);
     const lines = (rest + value).split('\n');
     rest = lines.pop() ?? '';
     for (const line of lines)

@@ -7,9 +7,9 @@ import { Chart, type ChartDefinition } from './chart.tsx';
 import { isAway, isMaster, type ClusterSnapshot, type Member } from './cluster-snapshot.ts';
 import { formatCount, formatLatency, formatRate, joinNames } from './format.ts';
 import { MemberLabel } from './health.tsx';
-import { escapeBytes, formatName } from './escapes.ts';
+import { formatName } from './escapes.ts';
 import { KeyLabel } from './key-label.tsx';
-import { toDisplayName, toKeyBytes } from './key-names.ts';
+import { toName } from './key-names.ts';
 import type { RingLayout } from './ring-layout.ts';
 import { RingView } from './ring-view.tsx';
 import { Table, type Column } from './table.tsx';
@@ -109,11 +109,11 @@ function HotKeys({ title, unit, format, keys, remedy, onOpen }: HotKeysProps): J
       {keys.length === 0 && <p class="faint">None stands out.</p>}
       <ul>
         {keys.slice(0, rankedKeysMax).map(({ value, notable, ...key }) => {
-          const name = toDisplayName(key);
+          const name = toName(key);
           return (
             <li key={name} class={notable ? 'notable' : ''}>
               <button type="button" class="plain mono" title={formatName(name)} onClick={() => onOpen(name)}>
-                <KeyLabel name={escapeBytes(toKeyBytes(name))} />
+                <KeyLabel name={name} />
               </button>
               <span>{format(Math.round(value))}</span>
               <Meter share={value / (keys[0]?.value ?? 1)} />

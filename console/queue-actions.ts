@@ -6,7 +6,7 @@
  * for unsupported versions.
  */
 
-import { throwIfError, run, runAll, toText, toArg } from './api-client.ts';
+import { throwIfError, run, runAll, toText } from './api-client.ts';
 
 /** The differences between versions of BullMQ. */
 export interface QueueRules {
@@ -33,11 +33,15 @@ export function rulesForVersion(version: string): QueueRules | undefined {
 }
 
 /**
- * Lua code shared by all scripts. Its arguments are the queue name, the expected BullMQ version, and the `QueueRules` as
- * JSON.
+ * Lua code shared by all scripts. Its arguments are the queue's stored name, the expected BullMQ version, and the `QueueRules` as JSON.
+ *
+ * Jobs name their parents and children without a database, and a script cannot select one. So the scripts use such names throughout, and
+ * `call` adds the database to the first key of a command.
  */
 const prelude = `
-local call, queue, rules = redis.call, ARGV[1] .. ':', cjson.decode(ARGV[3])
+local database = string.match(ARGV[1], '^@db%d+/') or ''
+local function call(command, key, ...) return redis.call(command, database .. key, ...) end
+local queue, rules = string.sub(ARGV[1], #database + 1) .. ':', cjson.decode(ARGV[3])
 local meta, marker, events = queue .. 'meta', queue .. 'marker', queue .. 'events'
 local wait, paused, prioritized = queue .. 'wait', queue .. 'paused', queue .. 'prioritized'
 if call('HGET', meta, 'version') ~= ARGV[2] then
@@ -78,7 +82,7 @@ return 1`;
 const pauseScript = `${prelude}
 local function move(from, to)
   if call('EXISTS', from) == 0 then return end
-  if call('EXISTS', to) == 0 then return call('RENAME', from, to) end
+  if call('EXISTS', to) == 0 then return call('RENAME', from, database .. to) end
   for first = 0, call('LLEN', from) - 1, 1000 do call('RPUSH', to, unpack(call('LRANGE', from, first, first + 999))) end
   call('DEL', from)
 end
@@ -89,7 +93,7 @@ if ARGV[4] == 'paused' then
 else
   move(paused, wait)
   call('HDEL', meta, 'paused')
-  if call('EXISTS', wait, prioritized) > 0 then
+  if call('EXISTS', wait) + call('EXISTS', prioritized) > 0 then
     call('ZADD', marker, 0, '0')
   else
     local due = call('ZRANGE', queue .. 'delayed', 0, 0, 'WITHSCORES')[2]
@@ -100,7 +104,7 @@ call('XADD', events, '*', 'event', ARGV[4])`;
 
 /**
  * Removes a job and its children, in whichever queues they are. A parent that waited only for this job becomes ready. The job's hash may be
- * missing.
+ * missing. Returns 0 if there is no such job.
  */
 const removeScript = `${prelude}
 local function split(job) return string.match(job, '^(.*:)([^:]*)$') end
@@ -138,12 +142,18 @@ local function remove(prefix, id)
   end
   local state = unlist(prefix, id)
   if deduplication and call('GET', prefix .. 'de:' .. deduplication) == id then
-    call('DEL', prefix .. 'de:' .. deduplication, prefix .. 'dn:' .. deduplication)
+    call('DEL', prefix .. 'de:' .. deduplication)
+    call('DEL', prefix .. 'dn:' .. deduplication)
   end
-  if call('DEL', job, job .. ':logs', job .. ':dependencies', job .. ':processed', job .. ':failed', job .. ':unsuccessful') == 0 then return end
+  local deleted = 0
+  for _, part in ipairs({'', ':logs', ':dependencies', ':processed', ':failed', ':unsuccessful'}) do
+    deleted = deleted + call('DEL', job .. part)
+  end
+  if deleted == 0 then return state ~= 'unknown' end
   call('HSETNX', prefix .. 'meta', 'opts.maxLenEvents', 10000)
   local eventsMax = call('HGET', prefix .. 'meta', 'opts.maxLenEvents')
   call('XADD', prefix .. 'events', 'MAXLEN', '~', eventsMax, '*', 'event', 'removed', 'jobId', id, 'prev', state)
+  return true
 end
 local job = queue .. ARGV[4]
 local scheduler = call('HGET', job, 'rjk')
@@ -152,11 +162,11 @@ if due and ARGV[4] == 'repeat:' .. scheduler .. ':' .. due then
   return redis.error_reply('ERR This is the next job of a job scheduler. Remove the scheduler with BullMQ instead.')
 end
 if isLocked(job) then return redis.error_reply('ERR A worker is running this job or one of its children.') end
-remove(queue, ARGV[4])`;
+return remove(queue, ARGV[4]) and 1 or 0`;
 
-/** Removes a job atomically. Throws if BullMQ would refuse. */
-export async function removeJob(queue: string, id: string): Promise<void> {
-  await runScript(removeScript, queue, [id]);
+/** Removes a job atomically. Resolves to false if it was gone already. Throws if BullMQ would refuse. */
+export async function removeJob(queue: string, id: string): Promise<boolean> {
+  return (await runScript(removeScript, queue, [id]))[0] === 1;
 }
 
 /** Moves failed jobs back to the waiting state, in the given order. Each move is atomic. Returns the number of jobs moved. */
@@ -180,7 +190,7 @@ async function runScript(
   if (rules === undefined) throw new Error(unsupportedMessage(version));
   const keys = ['meta', 'marker', 'events', 'wait', 'paused'].map((part) => `${queue}:${part}`);
   const args = ['EVAL', script, keys.length, ...keys, queue, version, JSON.stringify(rules)];
-  return (await runAll(values.map((last) => [...args, toArg(last)]))).map(throwIfError);
+  return (await runAll(values.map((last) => [...args, last]))).map(throwIfError);
 }
 
 /** Explains why the console offers no actions for a queue of an unsupported library or version. */

@@ -6,7 +6,7 @@ import { percentEncode } from './key-names.ts';
 
 /** Returns those of the names, such as `bull:mails`, that are queues. An application's own `user:7:meta` lacks BullMQ's fields. */
 export async function filterQueues(names: readonly string[]): Promise<readonly string[]> {
-  const candidates = names.filter((name) => name.includes(':') && !name.startsWith('base64:'));
+  const candidates = names.filter((name) => name.includes(':'));
   const replies = await runAll(
     candidates.map((name) => ['HMGET', `${name}:meta`, 'opts.maxLenEvents', 'version']),
   );

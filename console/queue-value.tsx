@@ -58,33 +58,41 @@ interface Queue {
 
 function useQueue(name: string, searchId: string, canWrite: boolean): Queue {
   const [outcome, setOutcome] = useState('');
-  const [changes, setChanges] = useState(0);
-  const [offsets, setOffsets] = useState<Queue['offsets']>({});
-  const read = async (): Promise<Pick<Queue, 'counts' | 'jobs' | 'foundId'>> => {
-    const [[counts], jobs] = await Promise.all([
-      fetchQueueCounts([name]),
-      searchId === '' ? fetchJobs(name, offsets) : findJob(name, searchId),
-    ]);
-    return { counts, jobs: [jobs ?? []].flat(), foundId: searchId };
+  const [wantedOffsets, setOffsets] = useState<Queue['offsets']>({});
+  const read = async (): Promise<Pick<Queue, 'counts' | 'jobs' | 'foundId' | 'offsets'>> => {
+    const [counts] = await fetchQueueCounts([name]);
+    // A page may have lost all its jobs since it was opened.
+    const offsets = Object.fromEntries(
+      jobStates.map((state) => [
+        state,
+        Math.min(wantedOffsets[state] ?? 0, findLastOffset(counts?.[state] ?? 0)),
+      ]),
+    );
+    if (jobStates.some((state) => offsets[state] !== (wantedOffsets[state] ?? 0)))
+      setOffsets((current) => (current === wantedOffsets ? offsets : current));
+    const jobs = await (searchId === '' ? fetchJobs(name, offsets) : findJob(name, searchId));
+    return { counts, jobs: [jobs ?? []].flat(), foundId: searchId, offsets };
   };
-  const { value, errorText, setValue } = usePolling(read, [changes, offsets, searchId], refreshMs);
+  const { value, errorText, refresh } = usePolling(read, [wantedOffsets, searchId], refreshMs);
   const act: Queue['act'] = (action) => ({
     action: async () => {
       const text = await action();
-      // If this read fails, so does the next poll, which reports it.
-      await read().then(setValue, () => undefined);
-      setChanges((last) => last + 1);
+      await refresh();
       return text;
     },
     onOutcome: setOutcome,
   });
   return {
-    ...{ name, counts: undefined, jobs: [], foundId: '', offsets, act },
+    ...{ name, counts: undefined, jobs: [], foundId: '', offsets: {}, act },
     ...value,
     rules: canWrite ? rulesForVersion(value?.counts?.version ?? '') : undefined,
     outcome: errorText === '' ? outcome : `The current jobs are unknown: ${errorText}`,
-    turnPage: (state, offset) => setOffsets({ ...offsets, [state]: offset }),
+    turnPage: (state, offset) => setOffsets({ ...value?.offsets, [state]: offset }),
   };
+}
+
+function findLastOffset(count: number): number {
+  return Math.max(0, Math.ceil(count / jobsPerPage) - 1) * jobsPerPage;
 }
 
 export function QueueValue({
@@ -164,8 +172,7 @@ async function retry(queue: string, jobs: readonly Job[]): Promise<string> {
 async function remove(queue: string, { id, hasParent }: Job): Promise<string> {
   const warning = hasParent ? ' Its parent no longer waits for it.' : '';
   if (!confirm(`Remove job ${id}, and its children if it has any?${warning}`)) return '';
-  await removeJob(queue, id);
-  return `Job ${id} removed.`;
+  return (await removeJob(queue, id)) ? `Job ${id} removed.` : `Job ${id} was gone already.`;
 }
 
 type Cells = readonly [time: string, attempt: string, text: string];
@@ -173,15 +180,20 @@ type Cells = readonly [time: string, attempt: string, text: string];
 function listTitles(state: JobState): Cells {
   if (state === 'failed') return ['failed at', 'attempt', 'error'];
   if (state === 'active') return ['running for', 'attempt', 'worker'];
-  return [state === 'completed' ? 'done at' : 'added at', '', 'data'];
+  if (state === 'completed') return ['done at', '', 'result'];
+  return [state === 'delayed' ? 'due at' : 'added at', '', 'data'];
 }
 
 function listCells({ state, attempts, attemptsMax, ...job }: Job): Cells {
   if (job.addedMs === 0 && job.name === '') return ['', '', 'The key of this job is missing.'];
-  if (state === 'failed') return [formatTime(job.finishedMs), `${attempts} of ${attemptsMax}`, job.failure];
+  // A retry by hand goes beyond the job's attempts.
+  const formatAttempt = (number: number): string =>
+    number > attemptsMax ? `${number}` : `${number} of ${attemptsMax}`;
+  if (state === 'failed') return [formatTime(job.finishedMs), formatAttempt(attempts), job.failure];
   if (state === 'active')
-    return [formatDuration(Date.now() - job.startedMs), `${attempts + 1} of ${attemptsMax}`, job.worker];
-  return [formatTime(state === 'completed' ? job.finishedMs : job.addedMs), '', job.data];
+    return [formatDuration(Date.now() - job.startedMs), formatAttempt(attempts + 1), job.worker];
+  if (state === 'completed') return [formatTime(job.finishedMs), '', job.result];
+  return [formatTime(state === 'delayed' ? job.dueMs : job.addedMs), '', job.data];
 }
 
 /** The jobs in one state. The group's title row also holds the column headers. */
@@ -243,7 +255,7 @@ function JobRow({
   const [time, attempt, text] = listCells(job);
   return (
     <>
-      <tr class={isOpen ? 'chosen' : ''}>
+      <tr class={isOpen ? 'summary chosen' : 'summary'}>
         <th scope="row">
           <button type="button" class="plain" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
             {job.id}
@@ -270,13 +282,23 @@ function JobRow({
         <tr class="job">
           <td colSpan={6}>
             {job.failure !== '' && <p class="trouble">{job.failure}</p>}
-            <pre>{prettyJson(job.data) ?? job.data}</pre>
+            <JobJson title="Data" json={job.data} />
+            {job.state === 'completed' && <JobJson title="Result" json={job.result} />}
             {job.traces.map((trace, at) => (
               <pre key={at}>{trace}</pre>
             ))}
           </td>
         </tr>
       )}
+    </>
+  );
+}
+
+function JobJson({ title, json }: { readonly title: string; readonly json: string }): JSX.Element {
+  return (
+    <>
+      <p class="faint small">{title}</p>
+      <pre>{prettyJson(json) ?? json}</pre>
     </>
   );
 }

@@ -1,6 +1,6 @@
 /** Reads BullMQ queues directly from their keys (https://docs.bullmq.io). */
 
-import { toArg, toList, readAll, toText, type Arg, type Reply } from './api-client.ts';
+import { toList, readAll, toText, type Arg, type Reply } from './api-client.ts';
 
 /** The states of a job, each with the type of the key that lists its jobs. */
 const stateTypes = {
@@ -37,6 +37,10 @@ export interface Job {
   readonly addedMs: number;
   readonly startedMs: number;
   readonly finishedMs: number;
+  /** When a delayed job is due. */
+  readonly dueMs: number;
+  /** What a completed job has returned, as JSON. */
+  readonly result: string;
   readonly attempts: number;
   readonly attemptsMax: number;
   readonly failure: string;
@@ -51,7 +55,7 @@ export const jobsPerPage = 20;
 const waitingStates = ['wait', 'paused', 'prioritized'] as const;
 const jobFields = [
   ...['name', 'data', 'timestamp', 'processedOn', 'finishedOn', 'atm', 'attemptsMade', 'opts'],
-  ...['failedReason', 'stacktrace', 'pb', 'parentKey'],
+  ...['failedReason', 'stacktrace', 'pb', 'parentKey', 'returnvalue'],
 ];
 
 /** Counts the jobs of those queues that exist. Throws if any count is unknown. */
@@ -117,11 +121,7 @@ export async function fetchJobs(
 /** Finds a job in any state; undefined if no state lists it. */
 export async function findJob(queue: string, id: string): Promise<Job | undefined> {
   const places = await readAll(
-    jobStates.map((state) => [
-      stateTypes[state] === 'list' ? 'LPOS' : 'ZSCORE',
-      `${queue}:${state}`,
-      toArg(id),
-    ]),
+    jobStates.map((state) => [stateTypes[state] === 'list' ? 'LPOS' : 'ZSCORE', `${queue}:${state}`, id]),
   );
   const state = jobStates.find((_, at) => places[at] !== null);
   return state && (await readJobs(queue, [{ id, state }]))[0];
@@ -154,16 +154,24 @@ async function readJobs(
   queue: string,
   places: readonly Pick<Job, 'id' | 'state'>[],
 ): Promise<readonly Job[]> {
-  const replies = await readAll(places.map(({ id }) => ['HMGET', `${queue}:${id}`, ...jobFields]));
-  return places.map((place, at) => parseJob(place, toList(replies[at]).map(toText)));
+  const rows = await readForEach(places, ({ id, state }) => [
+    ['HMGET', `${queue}:${id}`, ...jobFields],
+    ...(state === 'delayed' ? [['ZSCORE', `${queue}:delayed`, id]] : []),
+  ]);
+  return rows.map(({ item, replies: [values, score] }) => ({
+    ...parseJob(item, toList(values).map(toText)),
+    // The lowest 12 bits of the score order the jobs of one millisecond.
+    dueMs: Math.floor(Number(score ?? 0) / 0x1000),
+  }));
 }
 
-function parseJob(place: Pick<Job, 'id' | 'state'>, values: readonly string[]): Job {
+function parseJob(place: Pick<Job, 'id' | 'state'>, values: readonly string[]): Omit<Job, 'dueMs'> {
   const field = (name: string): string => values[jobFields.indexOf(name)] ?? '';
   return {
     ...place,
     name: field('name'),
     data: field('data'),
+    result: field('returnvalue'),
     addedMs: Number(field('timestamp')),
     startedMs: Number(field('processedOn')),
     finishedMs: Number(field('finishedOn')),

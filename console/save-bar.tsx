@@ -4,6 +4,7 @@ import type { ComponentChildren, JSX } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
 import { ActionButton } from './action-button.tsx';
 import { useDraft } from './drafts.ts';
+import { escapeValue } from './escapes.ts';
 import { ExpiryContext } from './expiry-field.tsx';
 import type { ExpiryEdit } from './save.ts';
 
@@ -24,7 +25,7 @@ export function SaveBar({
   isUserEdit = valueChanges.length > 0,
   errorText = '',
   outcome,
-  saveLabel = 'Save',
+  confirmLabel,
   discardLabel = 'Discard',
   onSave,
   onDiscard,
@@ -39,7 +40,11 @@ export function SaveBar({
   readonly errorText?: string;
   /** The result of the last read or write. */
   readonly outcome: string;
-  readonly saveLabel?: string;
+  /**
+   * Replaces “Save” if saving decides something that the user must have seen, such as a conflict. That button is a new element without a
+   * shortcut, so no repetition of the last input can press it.
+   */
+  readonly confirmLabel?: string | undefined;
   readonly discardLabel?: string;
   /** Saves the value together with the edit of its expiry. Resolves to false if it shows a conflict instead. */
   readonly onSave: (expiry: ExpiryEdit | undefined) => Promise<boolean>;
@@ -55,6 +60,7 @@ export function SaveBar({
       ? []
       : [{ label: 'Expires', from: expiry.storedText, to: expiry.text || 'never', command: '' }];
   const changes = [...valueChanges, ...expiryChanges];
+  const confirmation = confirmLabel ?? (expiry?.isConflicting === true ? 'Save yours' : undefined);
   const isChanged = changes.length > 0;
   const hasDraft = isUserEdit || expiryChanges.length > 0;
   useEffect(() => {
@@ -93,13 +99,15 @@ export function SaveBar({
         </button>
       )}
       <ActionButton
+        key={confirmation}
         id="write"
         class="main"
+        aria-keyshortcuts={confirmation === undefined ? 'Control+S' : undefined}
         disabled={!isReady || !isChanged || errorText !== '' || Boolean(expiry?.errorText)}
         action={save}
         onOutcome={setResult}
       >
-        {saveLabel} <kbd>Ctrl S</kbd>
+        {confirmation ?? 'Save'} {confirmation === undefined && <kbd>Ctrl S</kbd>}
       </ActionButton>
     </footer>
   );
@@ -118,5 +126,6 @@ export function Outcome({ text }: { readonly text: string }): JSX.Element | null
 }
 
 function truncate(text: string, lengthMax = 60): string {
-  return text.length <= lengthMax ? text : `${text.slice(0, lengthMax)}…`;
+  const shown = escapeValue(text.slice(0, lengthMax + 1));
+  return shown.length <= lengthMax ? shown : `${shown.slice(0, lengthMax).toWellFormed()}…`;
 }

@@ -6,7 +6,7 @@
  */
 
 import type { KeyInfoPage } from '../src/api/console-schemas.ts';
-import { ApiError, post, run, send, toArg, toList, toText } from './api-client.ts';
+import { ApiError, post, run, send, toList, toText } from './api-client.ts';
 import type { Call, Check, Plan } from './element-changes.ts';
 import { toKeyFields, toKeyPath } from './key-names.ts';
 
@@ -26,7 +26,7 @@ export class ConflictError extends Error {
   readonly actual: string | undefined;
 
   constructor(check?: Check, actual?: string) {
-    super('Another client has changed this key, so nothing was saved.');
+    super('This key has changed, so nothing was saved.');
     this.check = check;
     this.actual = actual;
   }
@@ -36,10 +36,29 @@ export class ConflictError extends Error {
 export class ExpiryConflictError extends Error {
   readonly actualAtMs: number | undefined;
 
-  constructor(actualAtMs: number | undefined) {
-    super('Another client has changed the expiry, so nothing was saved. Save again to replace it.');
+  constructor(name: string, actualAtMs: number | undefined) {
+    super(`${nameWriter(name)} has changed the expiry, so nothing was saved.`);
     this.actualAtMs = actualAtMs;
   }
+}
+
+/** The keys with a save whose outcome is unknown, and no successful save since. */
+const unconfirmedKeys = new Set<string>();
+
+/** Whether a change that a save has found may be the user's own. */
+export function hasUnconfirmedSave(name: string): boolean {
+  return unconfirmedKeys.has(name);
+}
+
+/** Who has made a change that a save has found, as the start of a sentence. */
+export function nameWriter(name: string): string {
+  return hasUnconfirmedSave(name) ? 'Your unconfirmed save, or another client,' : 'Another client';
+}
+
+/** Records how a save has ended. */
+export function recordSave(name: string, outcome: 'saved' | 'unknown'): void {
+  if (outcome === 'saved') unconfirmedKeys.delete(name);
+  else unconfirmedKeys.add(name);
 }
 
 /**
@@ -85,16 +104,16 @@ export async function savePlan(
     ...checks.flatMap(({ call, expected }) => [
       ...withLength(call),
       expected === undefined ? 0 : 1,
-      toArg(expected ?? ''),
+      expected ?? '',
     ]),
     calls.length,
     ...calls.flatMap(withLength),
   ];
-  const [position, found = null] = toList(await run('EVAL', script, 1, toArg(name), ...args));
+  const [position, found = null] = toList(await run('EVAL', script, 1, name, ...args));
   const failed = checks[Number(position) - 1];
   if (failed === undefined) return;
   if (failed.edit >= 0) throw new ConflictError(failed, found === null ? undefined : toText(found));
-  throw toExpiryConflict(Number(found));
+  throw toExpiryConflict(name, Number(found));
 }
 
 /** Saves only the expiry of a key. */
@@ -104,10 +123,10 @@ export async function saveExpiry(name: string, expiry: ExpiryEdit): Promise<void
   } catch (error) {
     if (!(error instanceof ApiError) || !['NO_HOME', 'ERR'].includes(error.code)) throw error;
     // Active-active keys refuse scripts, so they are compared just before the write.
-    const actual = Number(await run('PEXPIRETIME', toArg(name)));
-    if (actual !== (expiry.seenAtMs ?? -1)) throw toExpiryConflict(actual);
+    const actual = Number(await run('PEXPIRETIME', name));
+    if (actual !== (expiry.seenAtMs ?? -1)) throw toExpiryConflict(name, actual);
     const [command = '', ...args] = toExpiryCall(expiry);
-    await run(command, toArg(name), ...args);
+    await run(command, name, ...args);
   }
 }
 
@@ -116,9 +135,9 @@ function toExpiryCall({ ttlMs }: ExpiryEdit): Call {
 }
 
 /** The error for an unexpected reply to `PEXPIRETIME`. */
-function toExpiryConflict(reply: number): Error {
+function toExpiryConflict(name: string, reply: number): Error {
   if (reply === -2) return new Error('This key does not exist, so nothing was saved.');
-  return new ExpiryConflictError(reply > 0 ? reply : undefined);
+  return new ExpiryConflictError(name, reply > 0 ? reply : undefined);
 }
 
 /** The version of a string that a save replaces. */

@@ -5,13 +5,15 @@ import { useState } from 'preact/hooks';
 import { ActionButton } from './action-button.tsx';
 import type { EditorProps } from './editor.ts';
 import { useEscapedField } from './escaped-text.ts';
+import { escapeValue } from './escapes.ts';
 import { isJson, detectLineStyle, toOneLineJson, prettyJson } from './json-text.ts';
-import { toKeyPath } from './key-names.ts';
+import { fromBase64, toBytes, toKeyPath } from './key-names.ts';
 import { diffLines, mergeTexts } from './diff-merge.ts';
 import { send } from './api-client.ts';
 import { usePolling } from './use-polling.ts';
 import { saveString, type ExpiryEdit } from './save.ts';
 import { Outcome, SaveBar, savedText } from './save-bar.tsx';
+import { describeStoredValue } from './stored-type.ts';
 import { formatTime } from './format.ts';
 
 interface Side {
@@ -54,10 +56,9 @@ export function Siblings({ name, version, canWrite, onSaved }: EditorProps): JSX
   const latest = siblingSet?.siblings.at(-1);
   const save = async (body: Uint8Array<ArrayBuffer>, like: Sibling, expiry?: ExpiryEdit): Promise<true> => {
     const { etag, expires_at: expiresAtMs } = like;
-    const type = like.stored_type === 'none' ? undefined : like.content_type;
     await saveString(name, {
       body,
-      type,
+      type: findStoredType(like),
       seen: { etag, context: siblingSet?.context ?? '' },
       expiresAtMs,
       expiry,
@@ -65,13 +66,13 @@ export function Siblings({ name, version, canWrite, onSaved }: EditorProps): JSX
     setEdited(undefined);
     // Saving with the same context again would create another sibling.
     setValue(undefined);
+    await onSaved();
     setOutcome(savedText);
     return true;
   };
   const keepOnly = async (sibling: Sibling): Promise<string> => {
     if (draft !== undefined && !confirm('Drop your merged value?')) return '';
     await save(siblingToBytes(sibling), sibling);
-    onSaved();
     return savedText;
   };
   return (
@@ -91,8 +92,8 @@ export function Siblings({ name, version, canWrite, onSaved }: EditorProps): JSX
         <SideBySide
           sides={(siblingSet?.siblings ?? []).map((sibling, at) => ({
             title: `Written via ${parseWriterNode(sibling.etag)}`,
-            subtitle: formatTime(sibling.written_at),
-            text: texts[at] ?? 'Binary data.',
+            subtitle: describeSibling(sibling),
+            text: texts[at] ?? escapeValue(fromBase64(sibling.value_base64 ?? '')),
             button: canWrite && (
               <ActionButton action={() => keepOnly(sibling)} onOutcome={setOutcome}>
                 Keep only this
@@ -125,7 +126,7 @@ export function Siblings({ name, version, canWrite, onSaved }: EditorProps): JSX
             draft !== undefined && isJson(proposed) && !isJson(draft) ? 'This is not valid JSON.' : ''
           }
           outcome={errorText || outcome}
-          saveLabel="Save as the only value"
+          confirmLabel="Save as the only value"
           discardLabel="Reset to proposal"
           onSave={(expiry) =>
             save(...buildMergedSibling(draft ?? proposed, latest, siblingSet?.siblings ?? []), expiry)
@@ -183,8 +184,20 @@ function siblingToText({ value }: Sibling): string | undefined {
 }
 
 function siblingToBytes({ value, value_base64: encoded = '' }: Sibling): Uint8Array<ArrayBuffer> {
-  if (value !== undefined) return new TextEncoder().encode(value);
-  return Uint8Array.from(atob(encoded), (character) => character.charCodeAt(0));
+  return toBytes(value ?? fromBase64(encoded));
+}
+
+function findStoredType(sibling: Sibling): string | undefined {
+  return sibling.stored_type === 'none' ? undefined : sibling.content_type;
+}
+
+function describeSibling(sibling: Sibling): string {
+  const value = {
+    contentType: findStoredType(sibling),
+    bytes: siblingToBytes(sibling).length,
+    isUtf8: sibling.value !== undefined,
+  };
+  return `${formatTime(sibling.written_at)}. ${describeStoredValue(value)}`;
 }
 
 function parseWriterNode(tag: string): string {

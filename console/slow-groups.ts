@@ -3,7 +3,7 @@
 import { remediesByReason } from '../src/diagnosis/remedies.ts';
 import type { Finding } from '../src/api/traffic-schemas.ts';
 import type { RecentRequest } from './cluster-snapshot.ts';
-import { toDisplayName } from './key-names.ts';
+import { toName } from './key-names.ts';
 
 export interface SlowGroup {
   /** The command and a pattern of its keys, such as `GET cart:*`. */
@@ -48,7 +48,7 @@ export function groupSlowRequests(
 function nameGroup(request: RecentRequest): string {
   const [command = '', target = ''] = request.request.split(' ', 2);
   if (request.key !== undefined || request.key_base64 !== undefined)
-    return `${command.toUpperCase()} ${prefixPattern.exec(toDisplayName(request))?.[0] ?? ''}*`;
+    return `${command.toUpperCase()} ${prefixPattern.exec(toName(request))?.[0] ?? ''}*`;
   const path = /^\/[^?]*/.exec(target)?.[0] ?? '';
   return `${command.toUpperCase()} ${path}`.trim();
 }

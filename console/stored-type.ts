@@ -19,7 +19,7 @@ export function describeStoredValue({
   readonly isUtf8: boolean;
 }): string {
   const size = formatSize(bytes);
-  if (!isUtf8) return `Binary data, as base64, ${size}, ${contentType ?? 'no content type'}`;
+  if (!isUtf8) return `Binary data, ${size}, ${contentType ?? 'no content type'}`;
   if (contentType === undefined) return `Text, ${size}, no content type`;
   const kind = { json: 'JSON', text: 'Text', bytes: 'Binary data, as text' }[chooseDecoding(contentType, '')];
   const isUsualType = /^(?:application\/json|text\/plain)\s*(?:;|$)/i.test(contentType);

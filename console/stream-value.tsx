@@ -1,4 +1,4 @@
-/** Shows a stream. Consumer groups and their pending entries come first, so that stuck consumers stand out. The latest entries follow. */
+/** Shows a stream. Consumer groups and their pending entries come first, so that stuck consumers stand out. The entries follow. */
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
@@ -8,7 +8,7 @@ import { inflect, pluralize } from '../src/core/text/pluralize.ts';
 import { ActionButton } from './action-button.tsx';
 import { useDraft } from './drafts.ts';
 import type { EditorProps } from './editor.ts';
-import { run, toArg } from './api-client.ts';
+import { run } from './api-client.ts';
 import { usePolling } from './use-polling.ts';
 import { Outcome } from './save-bar.tsx';
 import {
@@ -17,6 +17,7 @@ import {
   type Entry,
   type Group,
   type PendingEntry,
+  type Position,
   type Stream,
 } from './streams.ts';
 import { Table } from './table.tsx';
@@ -26,6 +27,8 @@ import { formatCount, formatTime } from './format.ts';
 const idleThresholdMs = 60_000;
 const refreshMs = 3_000;
 const emptyStream: Stream = { groups: [], entries: [], pendingEntries: [], group: '' };
+const newest: Position = { order: 'newest', from: '+' };
+const oldest: Position = { order: 'oldest', from: '-' };
 
 /** A table has a column for this many field names. One more column holds all other fields. */
 const fieldColumnsMax = 8;
@@ -36,20 +39,24 @@ type Mutate = (words: readonly string[], onDone?: () => void) => Parameters<type
 export function StreamValue(props: EditorProps): JSX.Element {
   const { name, metadata, version, canWrite, onSaved } = props;
   const [selected, setSelected] = useState('');
-  const [from, setFrom] = useState('+');
+  const [position, setPosition] = useState(newest);
   const [outcome, setOutcome] = useState('');
   const [isAdding, setAdding] = useState(metadata.type === null);
   const read = async (): Promise<Stream> =>
-    metadata.type === null ? emptyStream : await readStream(name, from, selected);
-  const { value: stream = emptyStream, errorText } = usePolling(read, [version, from, selected], refreshMs);
+    metadata.type === null ? emptyStream : await readStream(name, position, selected);
+  const { value: stream = emptyStream, errorText } = usePolling(
+    read,
+    [version, position, selected],
+    refreshMs,
+  );
   const { groups, entries, pendingEntries } = stream;
   const group = groups.find((each) => each.name === stream.group);
 
   const mutate: Mutate = (words, onDone) => ({
     action: async () => {
-      await run(...words.map(toArg));
+      await run(...words);
       onDone?.();
-      onSaved();
+      await onSaved();
       return 'Done.';
     },
     onOutcome: setOutcome,
@@ -68,23 +75,65 @@ export function StreamValue(props: EditorProps): JSX.Element {
             mutate={canWrite ? mutate : undefined}
           />
         )}
-        <h3>{from === '+' ? 'Entries, newest first' : 'Older entries'}</h3>
+        <EntriesHeading position={position} onChange={setPosition} />
         <Entries entries={entries} />
-        <p class="pages">
-          {from !== '+' && (
-            <button type="button" onClick={() => setFrom('+')}>
-              Newest
+        {entries.length === entriesPerPage && (
+          <p class="pages">
+            <button
+              type="button"
+              onClick={() => setPosition({ ...position, from: `(${entries.at(-1)?.id}` })}
+            >
+              {position.order === 'newest' ? 'Older' : 'Newer'} entries
             </button>
-          )}
-          {entries.length === entriesPerPage && (
-            <button type="button" onClick={() => setFrom(`(${entries.at(-1)?.id}`)}>
-              Older entries
-            </button>
-          )}
-        </p>
+          </p>
+        )}
       </div>
       <Outcome text={errorText || outcome} />
     </>
+  );
+}
+
+/** The heading of the entries, with the controls that go to either end of the stream, or to an id. */
+function EntriesHeading({
+  position,
+  onChange,
+}: {
+  readonly position: Position;
+  readonly onChange: (position: Position) => void;
+}): JSX.Element {
+  const [id, setId] = useState('');
+  const goToId = (event: Event): void => {
+    event.preventDefault();
+    onChange({ order: 'oldest', from: id });
+  };
+  const { order, from } = position;
+  const start = from.startsWith('(')
+    ? ` ${order === 'newest' ? 'before' : 'after'} ${from.slice(1)}`
+    : ` from ${from}`;
+  return (
+    <div class="pages entries">
+      <h3>
+        Entries{position !== newest && position !== oldest && start}, {order} first
+      </h3>
+      <button type="button" disabled={position === newest} onClick={() => onChange(newest)}>
+        Newest
+      </button>
+      <button type="button" disabled={position === oldest} onClick={() => onChange(oldest)}>
+        Oldest
+      </button>
+      <form onSubmit={goToId}>
+        <input
+          class="field"
+          aria-label="Go to id"
+          placeholder="Go to id"
+          title="An id such as 1700000000000-0, or a time in milliseconds"
+          required
+          pattern="\d+(-\d+)?"
+          value={id}
+          onInput={({ currentTarget }) => setId(currentTarget.value.trim())}
+        />
+      </form>
+    </div>
   );
 }
 
@@ -240,7 +289,7 @@ function PendingEntries({
 /** Formats an entry id as a time of day if the id is based on a timestamp. */
 function formatEntryId(id: string): string {
   const [ms = '', number = '0'] = id.split('-');
-  return Number(ms) > 1e12 ? `${formatTime(Number(ms))}.${ms.slice(-3)}-${number}` : id;
+  return Number(ms) > 1e12 && Number(ms) < 1e13 ? `${formatTime(Number(ms))}.${ms.slice(-3)}-${number}` : id;
 }
 
 /** A table of stream entries. It has one column per field, since most entries in a stream have the same fields. */
@@ -283,10 +332,17 @@ function NewEntry({
   readonly onClose: () => void;
 }): JSX.Element {
   const [text, setText] = useState('');
+  const [isSaving, setSaving] = useState(false);
   useDraft(text !== '');
   const lines = text.split('\n').filter((line) => line.trim() !== '');
-  const fields = lines.map((line) => /^\s*([^=]+?)\s*=\s?(.*)$/s.exec(line)?.slice(1) ?? []);
+  const fields = lines.map((line) => /^([^=]+)=(.*)$/s.exec(line)?.slice(1) ?? []);
   const invalidLine = lines.find((_, at) => fields[at]?.length === 0);
+  const { action, onOutcome } = mutate(['XADD', name, '*', ...fields.flat()], onClose);
+  // The form closes once the entry is added, so what is typed meanwhile would be lost.
+  const add = (): ReturnType<typeof action> => {
+    setSaving(true);
+    return action().finally(() => setSaving(false));
+  };
   return (
     <div class="entry">
       <label>
@@ -295,6 +351,7 @@ function NewEntry({
           rows={3}
           placeholder={'buyer=ada\nitem=apples'}
           spellcheck={false}
+          readOnly={isSaving}
           value={text}
           onInput={({ currentTarget }) => setText(currentTarget.value)}
         />
@@ -308,7 +365,8 @@ function NewEntry({
       <ActionButton
         class="main"
         disabled={lines.length === 0 || invalidLine !== undefined}
-        {...mutate(['XADD', name, '*', ...fields.flat()], onClose)}
+        action={add}
+        onOutcome={onOutcome}
       >
         Add
       </ActionButton>

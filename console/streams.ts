@@ -1,6 +1,6 @@
 /** Reads a stream: its consumer groups, their pending entries, and its entries. */
 
-import { toFields, toList, readAll, toText, toArg, type Reply, type Arg } from './api-client.ts';
+import { toFields, toList, readAll, toText, type Reply, type Arg } from './api-client.ts';
 
 export interface Group {
   readonly name: string;
@@ -30,20 +30,33 @@ export interface Stream {
   readonly group: string;
 }
 
+/** Where a page of entries starts. `from` is a bound of `XRANGE` or `XREVRANGE`, such as `+` or `(5-0`. */
+export interface Position {
+  readonly order: 'newest' | 'oldest';
+  readonly from: string;
+}
+
 export const entriesPerPage = 100;
 const pendingMax = 50;
 
 /**
- * Reads all consumer groups, and a page of entries going backwards from the id `from`. Pending entries are read only for the group
+ * Reads all consumer groups, and a page of entries. Pending entries are read only for the group
  * `selectedGroup`, which defaults to the first group with pending entries.
  */
-export async function readStream(name: string, from: string, selectedGroup: string): Promise<Stream> {
-  const key = toArg(name);
-  const [latest = null, groupList = null] = await readAll([
-    ['XREVRANGE', key, from, '-', 'COUNT', entriesPerPage],
+export async function readStream(
+  key: string,
+  { order, from }: Position,
+  selectedGroup: string,
+): Promise<Stream> {
+  const [page = null, groupList = null] = await readAll([
+    [
+      ...(order === 'newest' ? ['XREVRANGE', key, from, '-'] : ['XRANGE', key, from, '+']),
+      'COUNT',
+      entriesPerPage,
+    ],
     ['XINFO', 'GROUPS', key],
   ]);
-  const entries = toList(latest).map(parseEntry);
+  const entries = toList(page).map(parseEntry);
   const groupInfos = toList(groupList).map(toFields);
   const group = [
     groupInfos.find((fields) => toText(fields['name']) === selectedGroup),
@@ -53,8 +66,8 @@ export async function readStream(name: string, from: string, selectedGroup: stri
   if (group === undefined) return { groups: [], entries, pendingEntries: [], group: '' };
   const groupName = toText(group['name']);
   const [pending = null, ...consumers] = await readAll([
-    ['XPENDING', key, toArg(groupName), '-', '+', pendingMax],
-    ...groupInfos.map(({ name: each }): readonly Arg[] => ['XINFO', 'CONSUMERS', key, toArg(toText(each))]),
+    ['XPENDING', key, groupName, '-', '+', pendingMax],
+    ...groupInfos.map(({ name: each }): readonly Arg[] => ['XINFO', 'CONSUMERS', key, toText(each)]),
   ]);
   const groups = groupInfos.map((fields, at) => ({
     name: toText(fields['name']),

@@ -1,7 +1,7 @@
 /** Shows a collection as an editable, paginated table. Saving sends only the changed elements. */
 
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { formatSize } from '../src/core/text/format-size.ts';
 import { inflect } from '../src/core/text/pluralize.ts';
 import { isRepeatedClick } from './action-button.tsx';
@@ -16,10 +16,12 @@ import {
   type CollectionKind,
   type Page,
 } from './collections.ts';
+import { escapeName } from './escapes.ts';
 import type { EditorProps } from './editor.ts';
 import { expiryColumn, type Edit, type Element } from './element-changes.ts';
+import { isBinary } from './key-names.ts';
 import { usePolling, type PollResult } from './use-polling.ts';
-import { ConflictError, type ExpiryEdit } from './save.ts';
+import { ConflictError, nameWriter, type ExpiryEdit } from './save.ts';
 import { Outcome, SaveBar, savedText, type Change } from './save-bar.tsx';
 
 const visibleLinesMax = 6;
@@ -32,7 +34,7 @@ interface CurrentPage extends Page {
 interface Conflict {
   /** The key of the edit. */
   readonly id: string;
-  /** What another client has done, such as `removed a`. */
+  /** What has happened, such as `Another client removed a`. */
   readonly text: string;
   /** The edit that overrides the other client; undefined if there is no safe one. */
   readonly override: Edit | undefined;
@@ -53,9 +55,9 @@ function Table(props: TableProps): JSX.Element {
   const [cursors, setCursors] = useState<readonly string[]>(['0']);
   const [searchText, setSearchText] = useState('');
   const from = cursors.at(-1) ?? '0';
-  const { value: page, errorText } = usePage(props, { from, searchText });
-  const editState = useEdits(props);
-  const { edits, conflict } = editState;
+  const { value: page, errorText, refresh } = usePage(props, { from, searchText });
+  const editState = useEdits(props, refresh);
+  const { changes, conflict } = editState;
   return (
     <>
       <Summary
@@ -101,10 +103,10 @@ function Table(props: TableProps): JSX.Element {
       </div>
       {canWrite ? (
         <SaveBar
-          changes={Array.from(edits.values(), (change) => describeEdit(name, kind, change))}
+          changes={changes.map((change) => describeEdit(name, kind, change))}
           isReady={page !== undefined}
-          errorText={validateEdits(kind, [...edits.values()])}
-          outcome={errorText || editState.outcome}
+          errorText={validateEdits(kind, changes)}
+          outcome={editState.isSaving ? 'Saving…' : errorText || editState.outcome}
           onSave={editState.save}
           onDiscard={editState.discard}
         >
@@ -132,7 +134,7 @@ function ConflictChoice({
   return (
     <p class="trouble">
       <i class="mark down" />
-      Nothing was saved. While you were editing, another client {text}.{' '}
+      Nothing was saved. {text} while you were editing.{' '}
       {override !== undefined && (
         <button type="button" onClick={() => edit(id, override)}>
           Keep my edit
@@ -147,11 +149,10 @@ function ConflictChoice({
 
 /** Reads a page of elements, or the results of a search. Reads again when the key changes or a field expires. */
 function usePage(
-  { kind, name, version, metadata: { type, elements } }: TableProps,
+  { kind, name, version, metadata: { elements } }: TableProps,
   { from, searchText }: { readonly from: string; readonly searchText: string },
 ): PollResult<CurrentPage> {
   return usePolling<CurrentPage>(async () => {
-    if (type === null) return { elements: [], next: undefined };
     if (searchText !== '') return await kind.find(name, from, searchText);
     return { ...(await kind.read(name, from)), start: Number(from) };
   }, [version, elements, from, searchText]);
@@ -159,6 +160,10 @@ function usePage(
 
 interface EditState {
   readonly edits: ReadonlyMap<string, Edit>;
+  /** The edits that a save writes: all but the new rows that are still blank. */
+  readonly changes: readonly Edit[];
+  /** Nothing can be edited during a save, because the rows are about to be replaced by what is stored. */
+  readonly isSaving: boolean;
   readonly conflict: Conflict | undefined;
   readonly outcome: string;
   readonly edit: (id: string, change: Edit) => void;
@@ -169,11 +174,18 @@ interface EditState {
 }
 
 /** Tracks unsaved edits by `toEditKey`, and saves or discards them. */
-function useEdits({ name, kind, metadata, onSaved }: TableProps): EditState {
+function useEdits(
+  { name, kind, metadata, onSaved }: TableProps,
+  refreshPage: () => Promise<void>,
+): EditState {
   const [edits, setEdits] = useState<ReadonlyMap<string, Edit>>(new Map());
   const [conflict, setConflict] = useState<Conflict>();
   const [outcome, setOutcome] = useState('');
+  const [isSaving, setSaving] = useState(false);
+  const filled = [...edits].filter(([, change]) => !isBlank(change));
+  const changes = filled.map(([, change]) => change);
   const put = (changed: ReadonlyMap<string, Edit>): void => {
+    if (isSaving) return;
     setEdits(changed);
     setConflict(undefined);
     setOutcome('');
@@ -185,24 +197,42 @@ function useEdits({ name, kind, metadata, onSaved }: TableProps): EditState {
     else put(new Map([...edits, [id, change]]));
   };
   const save: EditState['save'] = async (expiry) => {
+    setSaving(true);
     try {
-      await applyEdits(name, kind, [...edits.values()], { expiry, isNew: metadata.type === null });
+      await applyEdits(name, kind, changes, { expiry, isNew: metadata.type === null });
+      await Promise.all([refreshPage(), onSaved()]);
     } catch (error) {
-      const failed = error instanceof ConflictError && [...edits][error.check?.edit ?? -1];
+      const failed = error instanceof ConflictError && filled[error.check?.edit ?? -1];
       if (!failed) throw error;
-      setConflict({ id: failed[0], ...describeConflict(kind, failed[1], error) });
-      onSaved();
+      const { text, override } = describeConflict(kind, failed[1], error);
+      setConflict({ id: failed[0], text: `${nameWriter(name)} ${text}`, override });
+      void onSaved();
       return false;
+    } finally {
+      setSaving(false);
     }
-    // Keep what the user has typed while the save was in flight.
-    setEdits((current) => new Map([...current].filter(([id, change]) => edits.get(id) !== change)));
-    setConflict(undefined);
+    put(new Map());
     setOutcome(savedText);
     return true;
   };
   const add = (): void =>
     edit(`new ${Math.random()}`, { before: undefined, after: kind.columns.map(() => '') });
-  return { edits, conflict, outcome, edit, drop, add, save, discard: () => put(new Map()) };
+  return {
+    edits,
+    changes,
+    isSaving,
+    conflict,
+    outcome,
+    edit,
+    drop,
+    add,
+    save,
+    discard: () => put(new Map()),
+  };
+}
+
+function isBlank({ before, after }: Edit): boolean {
+  return before === undefined && after?.join('') === '';
 }
 
 function describeConflict(
@@ -312,7 +342,7 @@ function Rows({
   kind,
   elements,
   start,
-  editState: { edits, edit, drop },
+  editState: { edits, isSaving, edit, drop },
   canWrite,
 }: {
   readonly kind: CollectionKind;
@@ -339,6 +369,7 @@ function Rows({
             position={before === undefined ? 'new' : formatPosition(kind, before, rank)}
             cells={localEdit?.after ?? before?.cells ?? []}
             state={localEdit === undefined ? '' : editedState}
+            isLocked={isSaving}
             onEdit={canWrite ? (cells) => edit(id, { before, after: cells }) : undefined}
             onRemove={() =>
               isRemoved || before === undefined ? drop(id) : edit(id, { before, after: undefined })
@@ -389,6 +420,7 @@ function ElementRow({
   position,
   cells,
   state,
+  isLocked,
   onEdit,
   onRemove,
 }: {
@@ -396,12 +428,18 @@ function ElementRow({
   readonly position: string;
   readonly cells: readonly string[];
   readonly state: '' | 'added' | 'changed' | 'removed';
+  readonly isLocked: boolean;
   readonly onEdit: ((cells: readonly string[]) => void) | undefined;
   readonly onRemove: () => void;
 }): JSX.Element {
-  const label = cells[1] ?? cells[0] ?? '';
+  const label = escapeName(cells[1] ?? cells[0] ?? '');
+  const row = useRef<HTMLTableRowElement>(null);
+  useLayoutEffect(() => {
+    // This also scrolls a new row into view.
+    if (state === 'added') row.current?.querySelector('input')?.focus();
+  }, []);
   return (
-    <tr class={state}>
+    <tr class={state} ref={row}>
       {kind.hasPositions && (
         <th scope="row" class="place">
           {position}
@@ -410,8 +448,9 @@ function ElementRow({
       {cells.map((cell, at) => (
         <td key={at} class={columnClass(kind.columns[at])}>
           <Cell
-            label={`${kind.columns[at]} ${kind.hasPositions ? `at position ${position}` : `of ${cells[0] ?? ''}`}`}
+            label={`${kind.columns[at]} ${kind.hasPositions ? `at position ${position}` : `of ${escapeName(cells[0] ?? '')}`}`}
             text={cell}
+            isLocked={isLocked}
             placeholder={kind.columns[at] === 'Expires' ? 'never' : ''}
             onEdit={
               onEdit === undefined || state === 'removed' ? undefined : (text) => onEdit(cells.with(at, text))
@@ -439,22 +478,23 @@ function Cell({
   label,
   text,
   placeholder,
+  isLocked,
   onEdit,
 }: {
   readonly label: string;
   readonly text: string;
   /** Shown when the text is empty. */
   readonly placeholder: string;
+  readonly isLocked: boolean;
   readonly onEdit: ((text: string) => void) | undefined;
 }): JSX.Element {
   // Keep the textarea even after its last line break is deleted. Switching to an input would lose the focus.
   const [wasMultiline] = useState(text.includes('\n'));
   const escaped = useEscapedField(text);
-  // Input fields strip carriage returns, so text that contains them is read-only.
-  if (onEdit === undefined || text.includes('\r')) {
-    const note = onEdit && (
-      <em class="faint"> (read-only, because an edit would drop its carriage returns)</em>
-    );
+  // An input field cannot hold binary data, and strips carriage returns.
+  if (onEdit === undefined || isBinary(text) || text.includes('\r')) {
+    const reason = isBinary(text) ? 'binary' : 'because an edit would drop its carriage returns';
+    const note = onEdit && <em class="faint"> (read-only, {reason})</em>;
     return (
       <span class="cell">
         {text || placeholder}
@@ -466,6 +506,7 @@ function Cell({
     'aria-label': label,
     spellcheck: false,
     ...escaped,
+    readOnly: isLocked || escaped.readOnly,
     placeholder,
     onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
       onEdit(currentTarget.value),

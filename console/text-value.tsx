@@ -5,12 +5,21 @@ import { useMemo, useState } from 'preact/hooks';
 import { formatSize } from '../src/core/text/format-size.ts';
 import type { EditorProps } from './editor.ts';
 import { useEscapedField } from './escaped-text.ts';
+import { escapeValue } from './escapes.ts';
 import { isJson, detectLineStyle, toOneLineJson, prettyJson, type LineStyle } from './json-text.ts';
-import { toBase64, toKeyBytes, toKeyPath } from './key-names.ts';
+import { fromBytes, isBinary, toBytes, toKeyPath } from './key-names.ts';
 import { diffLines } from './diff-merge.ts';
-import { ApiError, run, send, toText, toArg } from './api-client.ts';
+import { ApiError, run, send, toText } from './api-client.ts';
 import { usePolling } from './use-polling.ts';
-import { ConflictError, ExpiryConflictError, saveString, type ExpiryEdit, type SeenVersion } from './save.ts';
+import {
+  ConflictError,
+  ExpiryConflictError,
+  hasUnconfirmedSave,
+  nameWriter,
+  saveString,
+  type ExpiryEdit,
+  type SeenVersion,
+} from './save.ts';
 import { Outcome, SaveBar, savedText, type Change } from './save-bar.tsx';
 import { SideBySide } from './siblings.tsx';
 import { describeStoredValue, isJsonType } from './stored-type.ts';
@@ -41,11 +50,10 @@ interface Draft {
   readonly becomesJson: boolean;
 }
 
-const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-
 export function TextValue(props: EditorProps): JSX.Element {
   const { name, metadata, canWrite } = props;
-  const { stored, draft, conflicting, text, isSaved, errorText, edit, save, discard } = useTextEditor(props);
+  const { stored, draft, conflict, text, isSaved, errorText, edit, save, discard } = useTextEditor(props);
+  const conflicting = conflict === 'deleted' ? undefined : conflict;
   const escaped = useEscapedField(text);
   const isNew = metadata.type === null;
   const becomesJson = draft?.becomesJson === true;
@@ -56,6 +64,7 @@ export function TextValue(props: EditorProps): JSX.Element {
     : 'This key does not exist.';
   const emptyStatus = isNew ? missing : 'Reading…';
   const outcome = errorText || (isSaved ? savedText : stored === undefined ? emptyStatus : '');
+  const maySaveEmpty = isNew && draft === undefined && !isStoredAsJson;
   const isReadOnly = !canWrite || !(isNew || draft !== undefined || stored?.canEdit === true);
   return (
     <>
@@ -70,7 +79,7 @@ export function TextValue(props: EditorProps): JSX.Element {
         {conflicting !== undefined && (
           <SideBySide
             sides={[
-              { title: 'Saved by another client', text: conflicting.text },
+              { title: 'Stored', text: conflicting.text },
               { title: 'Yours', text },
             ]}
           />
@@ -86,7 +95,14 @@ export function TextValue(props: EditorProps): JSX.Element {
       </div>
       {canWrite && (
         <SaveBar
-          changes={draft === undefined ? [] : summarizeDraft(name, draft)}
+          changes={
+            draft === undefined
+              ? maySaveEmpty
+                ? summarizeEdit(name, '', '')
+                : []
+              : summarizeDraft(name, draft)
+          }
+          isUserEdit={draft !== undefined}
           isReady={isNew || stored !== undefined}
           errorText={
             draft !== undefined && (isStoredAsJson || becomesJson) && !parsesAsJson
@@ -94,7 +110,7 @@ export function TextValue(props: EditorProps): JSX.Element {
               : ''
           }
           outcome={outcome}
-          saveLabel={conflicting === undefined ? 'Save' : 'Save yours'}
+          confirmLabel={conflict === undefined ? (maySaveEmpty ? 'Save empty' : undefined) : 'Save yours'}
           discardLabel={conflicting === undefined ? 'Discard' : 'Discard yours'}
           onSave={save}
           onDiscard={discard}
@@ -102,7 +118,7 @@ export function TextValue(props: EditorProps): JSX.Element {
           {conflicting !== undefined && (
             <p class="trouble">
               <i class="mark down" />
-              Another client saved a different value while you were editing. Choose which to keep.
+              {nameWriter(name)} saved a different value while you were editing. Choose which to keep.
             </p>
           )}
         </SaveBar>
@@ -121,8 +137,8 @@ function describeNewKey(deleted: StoredVersion | undefined): string {
 interface TextEditor {
   readonly stored: StoredVersion | undefined;
   readonly draft: Draft | undefined;
-  /** The version that another client saved during the edit. */
-  readonly conflicting: StoredVersion | undefined;
+  /** What the last save has found in place of the version that it should replace. */
+  readonly conflict: StoredVersion | 'deleted' | undefined;
   /** The text of the draft, or else of the stored version. */
   readonly text: string;
   readonly isSaved: boolean;
@@ -135,7 +151,8 @@ interface TextEditor {
 /** Reads the value, and keeps the user's draft until it is saved or discarded. */
 function useTextEditor({ name, metadata, version, onSaved }: EditorProps): TextEditor {
   const [draft, setDraft] = useState<Draft>();
-  const [conflicting, setConflicting] = useState<StoredVersion>();
+  const [conflict, setConflict] = useState<TextEditor['conflict']>();
+  const conflicting = conflict === 'deleted' ? undefined : conflict;
   const [isSaved, setSaved] = useState(false);
   const isNew = metadata.type === null;
   const readStored = async (): Promise<StoredVersion | undefined> =>
@@ -143,16 +160,18 @@ function useTextEditor({ name, metadata, version, onSaved }: EditorProps): TextE
   const { value: stored, errorText, setValue } = usePolling(readStored, [version]);
 
   const save: TextEditor['save'] = async (expiry) => {
-    if (draft === undefined) return true;
-    // After a conflict, `isNew` is out of date until the next poll.
-    const seen = conflicting ?? (isNew ? undefined : draft.base);
-    const other = await write(name, draft, { seen, expiry, newType: metadata.newType });
-    setConflicting(other === 'deleted' ? undefined : other);
-    if (other !== undefined) onSaved();
-    if (other === 'deleted')
-      throw new Error('The key is gone, so nothing was saved. The next save creates it.');
-    if (other !== undefined) return false;
-    const written = await read(name, 0);
+    const seen = conflicting ?? (isNew ? undefined : draft?.base);
+    const saved = draft ?? { text: '', base: undefined, becomesJson: false };
+    const other = await write(name, saved, { seen, expiry, newType: metadata.newType });
+    setConflict(other);
+    if (other !== undefined) {
+      setDraft((current) => current ?? saved);
+      await onSaved();
+      if (other === 'deleted')
+        throw new Error('The key is gone, so nothing was saved. Saving yours creates it again.');
+      return false;
+    }
+    const [written] = await Promise.all([read(name, 0), onSaved()]);
     setValue(written);
     // Keep any text that the user typed while the save was in flight.
     setDraft((current) =>
@@ -165,17 +184,17 @@ function useTextEditor({ name, metadata, version, onSaved }: EditorProps): TextE
   };
   const discard = (): void => {
     if (conflicting !== undefined) setValue(conflicting);
-    setConflicting(undefined);
+    setConflict(undefined);
     setDraft(undefined);
   };
   const text = draft?.text ?? stored?.text ?? '';
   const edit = (change: Partial<Draft>): void => {
     const next = { text, becomesJson: false, base: stored, ...draft, ...change };
-    const isUnchanged = next.text === next.base?.text && !next.becomesJson && conflicting === undefined;
+    const isUnchanged = next.text === next.base?.text && !next.becomesJson && conflict === undefined;
     setDraft(isUnchanged ? undefined : next);
     setSaved(false);
   };
-  return { stored, draft, conflicting, text, isSaved, errorText, edit, save, discard };
+  return { stored, draft, conflict, text, isSaved, errorText, edit, save, discard };
 }
 
 /** The offer to change the content type of text that parses as JSON. Clients parse a value only if its content type says so. */
@@ -200,7 +219,7 @@ function JsonOffer({
 
 async function read(name: string, bytes: number): Promise<StoredVersion> {
   if (bytes > editableBytesMax) {
-    const preview = decodePreview(toText(await run('GETRANGE', toArg(name), 0, previewBytes - 1)));
+    const preview = decodePreview(toText(await run('GETRANGE', name, 0, previewBytes - 1)));
     const summary = `${formatSize(bytes)}: too large to edit here. Only the beginning is shown.`;
     return {
       text: preview,
@@ -218,7 +237,8 @@ async function read(name: string, bytes: number): Promise<StoredVersion> {
   const { headers } = reply;
   const value = new Uint8Array(await reply.arrayBuffer());
   const type = headers.get('content-type') ?? '';
-  const text = tryDecodeUtf8(value);
+  const decoded = fromBytes(value);
+  const text = isBinary(decoded) ? undefined : decoded;
   // Also inspect the text itself, because Redis clients store JSON without a content type.
   const isJsonValue = text !== undefined && (isJsonType(type) || (/^\s*[{[]/.test(text) && isJson(text)));
   const pretty = isJsonValue ? prettyJson(text) : undefined;
@@ -227,7 +247,7 @@ async function read(name: string, bytes: number): Promise<StoredVersion> {
   const hasMixedLineEnds = /[\r\n]/.test(text?.replaceAll(lineEnd, '') ?? '');
   const contentType = headers.get('x-stored-type') === 'none' ? undefined : type;
   return {
-    text: pretty ?? text?.replaceAll(lineEnd, '\n') ?? toBase64(value),
+    text: pretty ?? text?.replaceAll(lineEnd, '\n') ?? escapeValue(decoded),
     etag: headers.get('etag') ?? '',
     context: headers.get('x-causal-context'),
     type: contentType,
@@ -242,20 +262,12 @@ async function read(name: string, bytes: number): Promise<StoredVersion> {
   };
 }
 
-/** Decodes a value's first bytes as text, dropping an incomplete last character. Binary data stays in base64. */
+/** Decodes a value's first bytes as text, dropping an incomplete last character. Binary data is escaped. */
 function decodePreview(text: string): string {
   try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(toKeyBytes(text), { stream: true });
+    return new TextDecoder('utf-8', { fatal: true }).decode(toBytes(text), { stream: true });
   } catch {
-    return text;
-  }
-}
-
-function tryDecodeUtf8(value: Uint8Array): string | undefined {
-  try {
-    return utf8.decode(value);
-  } catch {
-    return undefined;
+    return escapeValue(text);
   }
 }
 
@@ -308,9 +320,15 @@ async function write(
     if (error instanceof ApiError && error.status === 404) return 'deleted' as const;
     throw error;
   });
-  if (current === 'deleted' || current.text !== seen?.text || current.type !== seen.type) return current;
+  if (current === 'deleted') return current;
+  // A save whose reply was lost may have stored this value already.
+  const isOwn =
+    hasUnconfirmedSave(name) &&
+    [text, prettyJson(serialized)].includes(current.text) &&
+    current.type === type;
+  if (!isOwn && (current.text !== seen?.text || current.type !== seen.type)) return current;
   if (expiry !== undefined && expiry.seenAtMs !== current.expiresAtMs)
-    throw new ExpiryConflictError(current.expiresAtMs);
+    throw new ExpiryConflictError(name, current.expiresAtMs);
   return (await trySave(current)) ? undefined : current;
 }
 

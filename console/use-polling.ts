@@ -3,7 +3,7 @@
  * never makes a slow reply obsolete. Failed reads are retried. Polling pauses while the page is hidden.
  */
 
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { errorMessage, ApiError } from './api-client.ts';
 
 const retryMs = 2_000;
@@ -15,6 +15,8 @@ export interface PollResult<Value> {
   readonly errorText: string;
   /** Replaces `value` with a value that the view fetched itself. */
   readonly setValue: (value: Value) => void;
+  /** Reads at once, and resolves when the result or the failure is shown. After a write, this keeps a view from offering stale data. */
+  readonly refresh: () => Promise<void>;
 }
 
 /**
@@ -27,34 +29,38 @@ export function usePolling<Value>(
 ): PollResult<Value> {
   const [value, setValue] = useState<Value>();
   const [errorText, setErrorText] = useState('');
+  /** Reads are numbered, so that a slow reply never replaces that of a later read. */
+  const reads = useRef({ read, startedCount: 0, shownNumber: 0 }).current;
+  reads.read = read;
+  const readOnce = async (isCancelled: () => boolean): Promise<PromiseSettledResult<Value>> => {
+    const number = ++reads.startedCount;
+    const [result] = await Promise.allSettled([reads.read()]);
+    if (isCancelled() || number < reads.shownNumber) return result;
+    reads.shownNumber = number;
+    if (result.status === 'fulfilled') setValue(result.value);
+    setErrorText(result.status === 'fulfilled' ? '' : errorMessage(result.reason));
+    return result;
+  };
   useEffect(() => {
     let isCancelled = false;
-    /** Reads once. Resolves to the delay before the next read, or to undefined to stop polling. */
-    const readOnce = async (): Promise<number | undefined> => {
-      try {
-        const result = await read();
-        if (isCancelled) return undefined;
-        setValue(result);
-        setErrorText('');
-        return intervalMs;
-      } catch (error) {
-        if (isCancelled) return undefined;
-        setErrorText(errorMessage(error));
-        // Stop polling after a permission error, since every retry would fail too.
-        return error instanceof ApiError && error.status === 403 ? undefined : (intervalMs ?? retryMs);
-      }
-    };
     void (async () => {
-      for (let delayMs = await readOnce(); delayMs !== undefined;) {
+      while (!isCancelled) {
+        const result = await readOnce(() => isCancelled);
+        const delayMs = result.status === 'fulfilled' ? intervalMs : chooseRetryMs(result.reason, intervalMs);
+        if (delayMs === undefined) return;
         await sleepUntilVisible(delayMs);
-        delayMs = isCancelled ? undefined : await readOnce();
       }
     })();
     return () => {
       isCancelled = true;
     };
   }, [...inputs, intervalMs]);
-  return { value, errorText, setValue };
+  return { value, errorText, setValue, refresh: async () => void (await readOnce(() => false)) };
+}
+
+/** Undefined after a permission error, since every retry would fail too. */
+function chooseRetryMs(error: unknown, intervalMs = retryMs): number | undefined {
+  return error instanceof ApiError && error.status === 403 ? undefined : intervalMs;
 }
 
 /** Waits for the given duration and then, if the page is hidden, until it becomes visible. */

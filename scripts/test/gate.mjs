@@ -18,6 +18,7 @@ const listedFiles = {
   'a rolling upgrade from the last release': ['test/e2e/upgrade.test.ts'],
   'the proxy with a killed node': ['test/e2e/proxy-failover.test.ts'],
   'a page of the console in a browser': ['test/e2e/console-ring.test.ts'],
+  'typed input and confirmations in the console': ['test/e2e/console-input.test.ts'],
   'one seed of each scenario of the simulator': ['test/simulation/every-scenario.test.ts'],
   'the clock of the unit tests': ['test/package/steady-clock.test.ts'],
   'the files that init writes': [

@@ -1,24 +1,26 @@
-/** The console's actions leave the same keys as those of the real libraries: each acts on one of two equal queues. */
+/** The console's actions leave the same keys as those of the real libraries: each acts on one of several equal queues, in databases 0 and 2. */
 
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import * as bullmq6 from 'bullmq';
 import * as bullmq5 from 'bullmq5';
+import { Redis } from 'ioredis';
 
 import { toFields, toList, run, runAll, toText, type Arg } from '../../console/api-client.ts';
 import { pauseQueue, removeJob, retryJobs, rulesForVersion } from '../../console/queue-actions.ts';
 import { filterQueues, QueueSearch } from '../../console/queue-search.ts';
 import { fetchQueueCounts, fetchJobs } from '../../console/queues.ts';
+import { databasePrefixes } from '../../src/core/keys/database-prefixes.ts';
 import { startConsoleHarness } from '../support/frontends/command-harness.ts';
 
 type Library = typeof bullmq6;
 type Actor = 'library' | 'console';
 
 /** All keys of the queues of one actor (console or library), without the actor's name and without timestamps. */
-async function keysOf(actor: Actor): Promise<unknown> {
-  const keys = toList(await run('KEYS', `${actor}:*`))
-    .map(toText)
-    .sort();
+async function keysOf(actor: Actor, redis: Redis): Promise<unknown> {
+  const database = databasePrefixes[redis.options.db ?? 0] ?? '';
+  const names = (await redis.keys(`${actor}:*`)).sort();
+  const keys = names.map((name) => database + name);
   const types = await runAll(keys.map((key) => ['TYPE', key]));
   const reads: Readonly<Record<string, readonly Arg[]>> = {
     string: ['GET'],
@@ -34,7 +36,7 @@ async function keysOf(actor: Actor): Promise<unknown> {
       return [command, key, ...words];
     }),
   );
-  const entries = keys.map((key, at) => {
+  const entries = names.map((key, at) => {
     const value = values[at];
     // Jobs that failed in one millisecond are sorted by name, so only scores are compared.
     if (types[at] === 'hash' || types[at] === 'zset')
@@ -55,22 +57,29 @@ async function startQueueHarness(
   { Queue, Worker, FlowProducer }: Library,
   port: number,
   actor: Actor,
+  db: number,
 ) {
-  const options = { connection: { host: '127.0.0.1', port }, prefix: actor };
+  const options = { connection: { host: '127.0.0.1', port, db }, prefix: actor };
+  const redis = new Redis(options.connection);
   const queue = new Queue('mails', { ...options, streams: { events: { maxLen: 5_000 } } });
   const worker = new Worker('mails', null, { ...options, autorun: false });
+  const reports = new Queue('reports', options);
   const flows = new FlowProducer(options);
-  const close = (): Promise<unknown> => Promise.all([queue.close(), worker.close(true), flows.close()]);
+  const close = (): Promise<unknown> =>
+    Promise.all([queue.close(), worker.close(true), reports.close(), flows.close(), redis.disconnect()]);
   t.after(close);
   const failNext = async (): Promise<void> => {
     const job = await worker.getNextJob('token', { block: false });
     await job?.moveToFailed(new Error('no mailbox'), 'token', false);
   };
-  const name = `${actor}:mails`;
+  const prefix = `${databasePrefixes[db]}${actor}`;
+  const name = `${prefix}:mails`;
   const isLibrary = actor === 'library';
   return {
     queue,
+    queues: [queue, reports],
     close,
+    readKeys: () => keysOf(actor, redis),
     addFailed: async (jobId: string, jobOptions: bullmq6.JobsOptions = {}): Promise<void> => {
       await queue.add('mail', {}, { jobId, ...jobOptions });
       await failNext();
@@ -82,6 +91,8 @@ async function startQueueHarness(
     },
     retry: async (id: string) => (isLibrary ? (await queue.getJob(id))?.retry() : retryJobs(name, [id])),
     remove: async (id: string) => (isLibrary ? (await queue.getJob(id))?.remove() : removeJob(name, id)),
+    removeReport: async (id: string) =>
+      isLibrary ? (await reports.getJob(id))?.remove() : removeJob(`${prefix}:reports`, id),
     addFlow: (jobId: string) => {
       const children = ['a', 'b'].map((part) => ({
         name: part,
@@ -142,6 +153,7 @@ const steps: Readonly<Record<string, (harness: Harness) => Promise<unknown>>> = 
       ({ remove }: Harness) => remove(id),
     ]),
   ),
+  'remove a parent whose child is in another queue': ({ removeReport }) => removeReport('of-ignored'),
   'remove the last child while paused': async ({ pause, remove, resume }) => {
     await pause();
     await remove('restingb');
@@ -155,17 +167,25 @@ for (const [version, library] of [
   [5, bullmq5 as unknown as Library],
   [6, bullmq6],
 ] as const) {
-  test(`retry, remove, pause and resume have the effects of BullMQ ${version} [slow]`, async (t) => {
+  test(`retry, remove, pause and resume have the effects of BullMQ ${version}, only in the queue's database [slow]`, async (t) => {
     const { redisPort } = await startConsoleHarness(t);
     const harnesses = [
-      await startQueueHarness(t, library, redisPort, 'library'),
-      await startQueueHarness(t, library, redisPort, 'console'),
-    ];
+      await startQueueHarness(t, library, redisPort, 'library', 2),
+      await startQueueHarness(t, library, redisPort, 'console', 2),
+      await startQueueHarness(t, library, redisPort, 'console', 0),
+    ] as const;
+    const [byLibrary, inDatabase2, inDatabase0] = harnesses;
     // The library writes its version once it is connected.
-    for (const { queue } of harnesses) while ((await queue.getVersion()) === null);
+    for (const { queues } of harnesses)
+      for (const queue of queues) while ((await queue.getVersion()) === null);
     for (const [name, step] of Object.entries(steps)) {
-      for (const harness of harnesses) await step(harness);
-      assert.deepEqual(await keysOf('console'), await keysOf('library'), name);
+      const before = await byLibrary.readKeys();
+      await step(byLibrary);
+      const after = await byLibrary.readKeys();
+      await step(inDatabase2);
+      assert.deepEqual([await inDatabase2.readKeys(), await inDatabase0.readKeys()], [after, before], name);
+      await step(inDatabase0);
+      assert.deepEqual([await inDatabase2.readKeys(), await inDatabase0.readKeys()], [after, after], name);
     }
     for (const { close } of harnesses) await close();
   });
@@ -238,7 +258,7 @@ test('a job whose key is missing can be removed, and the next job of a scheduler
   await run('ZADD', 'bull:q:delayed', 1, 'ghost', 2, 'repeat:daily:5');
   await run('ZADD', 'bull:q:repeat', 5, 'daily');
   await run('HSET', 'bull:q:repeat:daily:5', 'rjk', 'daily');
-  await removeJob('bull:q', 'ghost');
+  assert.deepEqual([await removeJob('bull:q', 'ghost'), await removeJob('bull:q', 'ghost')], [true, false]);
   await assert.rejects(removeJob('bull:q', 'repeat:daily:5'), /job scheduler/);
   assert.deepEqual(await run('ZRANGE', 'bull:q:delayed', 0, -1), ['repeat:daily:5']);
 });

@@ -39,15 +39,7 @@ test('slow requests are grouped by their command and their prefix, without ids',
   ]);
   assert.deepEqual(
     groups.map(({ name, requests }) => `${requests.length} ${name}`),
-    [
-      '2 GET user:*',
-      '2 GET bull:mails:*',
-      '2 GET *',
-      '1 GET @db2/cart/*',
-      '1 GET base64:*',
-      '1 GET /keys',
-      '1 KEYS',
-    ],
+    ['3 GET *', '2 GET user:*', '2 GET bull:mails:*', '1 GET @db2/cart/*', '1 GET /keys', '1 KEYS'],
   );
 });
 

@@ -17,6 +17,6 @@ test('a value is called JSON only if the client library parses it', () => {
     assert.equal(describeStoredValue({ contentType, bytes: 11, isUtf8: true }), expected);
   assert.equal(
     describeStoredValue({ contentType: 'image/png', bytes: 11, isUtf8: false }),
-    'Binary data, as base64, 11 bytes, image/png',
+    'Binary data, 11 bytes, image/png',
   );
 });

@@ -5,7 +5,8 @@ import { test } from 'node:test';
 import * as fc from 'fast-check';
 
 import { parseArgs } from '../../console/parse-args.ts';
-import { quoteBytes } from '../../console/escapes.ts';
+import { quote } from '../../console/escapes.ts';
+import { fromBytes, percentDecode, percentEncode, toBytes } from '../../console/key-names.ts';
 import { formatRequestCount, countFailed, countSlow } from '../../console/failure-counts.ts';
 import { detectLineStyle, toOneLineJson, prettyJson } from '../../console/json-text.ts';
 import { mergeTexts } from '../../console/diff-merge.ts';
@@ -43,16 +44,15 @@ test('a command line is split as redis-cli splits it', () => {
     String.raw`\x41`,
     'ké',
   ]);
-  assert.deepEqual(parseArgs(String.raw`"\xff\x00é"`), [{ base64: '/wDDqQ==' }]);
+  assert.deepEqual(parseArgs(String.raw`"\xff\x00é"`).map(toBytes), [Uint8Array.of(0xff, 0, 0xc3, 0xa9)]);
   for (const line of ['SET a "b', "SET a it's", 'SET "a"b c', String.raw`SET a 'b\'`])
     assert.throws(() => parseArgs(line), /Invalid argument/, line);
 });
 
 test('any bytes can be typed with escapes', async () => {
   const property = fc.property(fc.uint8Array(), (bytes) => {
-    const [word] = parseArgs(`"${Buffer.from(bytes).toString('hex').replaceAll(/../g, '\\x$&')}"`);
-    const sent = typeof word === 'object' ? Buffer.from(word.base64, 'base64') : Buffer.from(String(word));
-    assert.deepEqual(sent, Buffer.from(bytes));
+    const [word = ''] = parseArgs(`"${Buffer.from(bytes).toString('hex').replaceAll(/../g, '\\x$&')}"`);
+    assert.deepEqual(toBytes(word), bytes);
   });
   await fc.assert(property, seeded);
 });
@@ -60,9 +60,17 @@ test('any bytes can be typed with escapes', async () => {
 test('any bytes are shown as an argument that gives the same bytes', async () => {
   const text = fc.string({ unit: 'binary' }).map((each) => new TextEncoder().encode(`\\"${each}`));
   const property = fc.property(fc.oneof(fc.uint8Array(), text), (bytes) => {
-    const [word] = parseArgs(quoteBytes(bytes));
-    const sent = typeof word === 'object' ? Buffer.from(word.base64, 'base64') : Buffer.from(String(word));
-    assert.deepEqual(sent, Buffer.from(bytes));
+    const [word = ''] = parseArgs(quote(fromBytes(bytes)));
+    assert.deepEqual(toBytes(word), bytes);
+  });
+  await fc.assert(property, seeded);
+});
+
+test('any name survives a URL, and typed text stands for itself', async () => {
+  const property = fc.property(fc.uint8Array(), fc.string({ unit: 'binary' }), (bytes, text) => {
+    assert.deepEqual(toBytes(percentDecode(percentEncode(fromBytes(bytes)))), bytes);
+    for (const typed of [text, `base64:${text}`, String.raw`\xfe${text}`])
+      assert.deepEqual(toBytes(typed), new TextEncoder().encode(typed));
   });
   await fc.assert(property, seeded);
 });

@@ -1,36 +1,20 @@
 /** The console changes only what its user has asked for, once, and drops or hides nothing without a word. In a real browser. */
 
 import assert from 'node:assert/strict';
-import { after, afterEach, before, beforeEach, describe, test } from 'node:test';
+import { describe, test } from 'node:test';
 import { FlowProducer, Queue, Worker } from 'bullmq';
-import { Redis } from 'ioredis';
-import type { Browser, Locator } from 'playwright-core';
-import { startCluster, type TestCluster } from '../../src/testing/test-cluster.ts';
-import { accessibilityFaults, openPage, startBrowser, withoutBrowser } from './browser.ts';
-import { ConsoleSteps } from './console-steps.ts';
-import { patientTiming } from './wait-timeout.ts';
+import type { Redis } from 'ioredis';
+import type { Locator } from 'playwright-core';
+import type { TestCluster } from '../../src/testing/test-cluster.ts';
+import { accessibilityFaults, withoutBrowser } from './browser.ts';
+import type { ConsoleSteps } from './console-steps.ts';
+import { visitConsole } from './console-visits.ts';
 
 describe('edits in the console', { skip: withoutBrowser() }, () => {
   let cluster: TestCluster;
-  let browser: Browser;
   let redis: Redis;
   let user: ConsoleSteps;
-
-  before(async () => {
-    cluster = await startCluster({ nodes: 1, settings: { siblings: ['notes/'], timing: patientTiming } });
-    redis = new Redis(cluster.redisUrl('n1'));
-    browser = await startBrowser();
-  });
-  after(async () => {
-    redis?.disconnect();
-    await browser?.close();
-    await cluster?.close();
-  });
-  beforeEach(async () => {
-    user = new ConsoleSteps(await openPage(browser, { viewport: { width: 1280, height: 900 } }));
-    await user.page.goto(`${cluster.url('n1')}/ui`);
-  });
-  afterEach(() => user.page.close());
+  visitConsole((visit) => ({ cluster, redis, user } = visit));
 
   const toUrl = (key: string): string => `${cluster.url('n1')}/kv/${key}`;
   const put = (key: string, body: string): Promise<Response> => fetch(toUrl(key), { method: 'PUT', body });
@@ -47,10 +31,7 @@ describe('edits in the console', { skip: withoutBrowser() }, () => {
     await button.click({ trial: true });
     await button.hover();
     const { page } = user;
-    await page.evaluate(`{
-      const original = setTimeout;
-      setTimeout = (callback, ms) => original(callback, ms > 500 && ms < 1000 ? 60000 : ms);
-    }`);
+    await user.holdGuard();
     await page.mouse.down();
     await page.mouse.up();
     await result();
@@ -95,18 +76,6 @@ describe('edits in the console', { skip: withoutBrowser() }, () => {
     await user.field('Score at position 2').fill('1e999');
     await user.says('.save', 'A score must be a number');
     assert.ok(await user.page.locator('#write').isDisabled());
-  });
-
-  test('a cell with invalid base64 blocks the save, until it is valid again', async () => {
-    await redis.hset('bytes', 'f', Buffer.from([0xff, 0, 0x66]));
-    await user.open('bytes');
-    await user.field('Value of f').fill('base64:/wBn');
-    await user.field('Value of f').fill('base64:/wBnA');
-    await user.says('.save', 'must be base64');
-    assert.ok(await user.page.locator('#write').isDisabled());
-    await user.field('Value of f').fill('base64:/wBnAQ==');
-    await user.save();
-    assert.deepEqual(await redis.hgetBuffer('bytes', 'f'), Buffer.from([0xff, 0, 0x67, 1]));
   });
 
   test('the second half of a double click reaches no button that has moved under the pointer', async () => {
@@ -154,8 +123,7 @@ describe('edits in the console', { skip: withoutBrowser() }, () => {
     await redis.expire('t', 9_000);
     await user.save('Another client has changed the expiry');
     assert.equal(await redis.get('t'), 'first');
-    await user.page.keyboard.press('Control+s');
-    await user.says('#outcome', /^Saved/);
+    await user.save();
     assert.deepEqual([await redis.get('t'), Math.ceil((await redis.ttl('t')) / 100)], ['second', 3]);
 
     await redis.sadd('s', 'a');

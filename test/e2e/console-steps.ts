@@ -48,6 +48,19 @@ export class ConsoleSteps {
     await this.says('.save', typeof text === 'string' ? new RegExp(text) : text);
   }
 
+  /** Waits until the page accepts another action. */
+  async pause(): Promise<void> {
+    await this.page.locator('[aria-disabled=true]').first().waitFor({ state: 'detached' });
+  }
+
+  /** Makes the guard against a double click last, as if the page's clock stood still after the next action. */
+  async holdGuard(): Promise<void> {
+    await this.page.evaluate(`{
+      const original = setTimeout;
+      setTimeout = (callback, ms) => original(callback, ms > 500 && ms < 1000 ? 60000 : ms);
+    }`);
+  }
+
   async type(command: string): Promise<void> {
     await this.page.locator('#tab-commands').click();
     await this.page.locator('#command').fill(command);

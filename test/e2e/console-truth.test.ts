@@ -137,11 +137,16 @@ describe('users and outages in the console', { skip: withoutBrowser() }, () => {
     await user.says('.health', 'no request failed since a node started');
     await user.page.locator('#tab-queues').click();
     await user.says('#panel', 'mails');
+    const listener = await visit(t, { login: 'ops:root@' });
+    await listener.page.locator('#tab-messages').click();
+    await listener.says('#panel', /Listening to/);
 
     await cluster.partition(['n3']);
+    await listener.says('#panel', 'Messages that are published through n3 may be missing.');
     await user.says('.alarm', /Clients of n3 may be failing.*Requests to n3 are unknown/);
     await cluster.partition(['n1']);
     await user.says('.alarm', /n1 reaches no other node.*Clients must expect reads and writes to fail/);
+    await listener.says('#panel', 'Not listening to *');
     await user.says('#panel', 'The queues and their jobs are unknown');
     await user.page.mouse.move(5, 5);
     await user.says('.keys [role=status]', 'The current keys are unknown');
@@ -149,7 +154,7 @@ describe('users and outages in the console', { skip: withoutBrowser() }, () => {
     await user.says('article .trouble', /\w/);
     assert.doesNotMatch(
       await user.page.locator('body').innerText(),
-      /does not exist|not affected|were found/,
+      /does not exist|not affected|were found|NOQUORUM/,
     );
     await fetch(`${cluster.url('n1')}/kv/public:news`, { headers });
     const requests = (await (
@@ -161,6 +166,7 @@ describe('users and outages in the console', { skip: withoutBrowser() }, () => {
     await cluster.partition([], []);
     await user.says('#panel', 'mails');
     await user.shows(user.page.locator('#value'), 'hello');
+    await listener.says('#panel', /Listening to \*\. Messages before .* may be missing/);
   });
 
   test('a command that is refused at the prompt raises no alarm', async (t) => {

@@ -261,6 +261,14 @@ export const operatorMutations: readonly Mutation[] = [
     tests: ['test/console/queues.test.ts'],
   },
   {
+    name: 'console-acts-in-the-queues-database',
+    guarantee: 'a queue action in the console changes no other database',
+    file: 'console/queue-actions.ts',
+    find: "string.match(ARGV[1], '^@db%d+/') or ''",
+    replace: "''",
+    tests: ['test/console/queues.test.ts'],
+  },
+  {
     name: 'console-is-no-failure',
     guarantee: "the console's own requests are not counted as failures",
     file: 'src/http/kv/reply-recorder.ts',
