@@ -1,6 +1,7 @@
 /** The client on Node, against servers of the test's own. */
 
 import assert from 'node:assert/strict';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type RequestListener } from 'node:http';
@@ -101,29 +102,38 @@ test('a request that is aborted while its connection opens is never sent', async
   assert.deepEqual(paths, ['/a', '/b']);
 });
 
-/** A frozen node: it accepts connections, but ends no TLS handshake. `closed` resolves once the client has closed the first. */
+/** Collects why connections have not opened. undici's own timeout, of 10 s, has the code `UND_ERR_CONNECT_TIMEOUT`. */
+function watchConnectErrors(t: TestContext): ReadonlySet<string> {
+  const codes = new Set<string>();
+  const onError = (message: unknown): void =>
+    void codes.add((message as { error: { code: string } }).error.code);
+  subscribe('undici:client:connectError', onError);
+  t.after(() => unsubscribe('undici:client:connectError', onError));
+  return codes;
+}
+
+/** A frozen node: it accepts connections, but ends no TLS handshake. `accepted` resolves to the first. */
 async function serveFrozen(
   t: TestContext,
-): Promise<{ readonly url: string; readonly closed: Promise<unknown> }> {
+): Promise<{ readonly url: string; readonly accepted: Promise<Socket> }> {
   const server = createTcpServer((socket) => t.after(() => socket.destroy())).listen(0, '127.0.0.1');
   t.after(() => server.close());
-  const closed = once(server, 'connection').then(([socket]) => once((socket as Socket).resume(), 'close'));
+  const accepted = once(server, 'connection').then(([socket]) => socket as Socket);
   await once(server, 'listening');
-  return { url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`, closed };
+  return { url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`, accepted };
 }
 
 test('a write that is given up while its connection opens is not applied, and leaves no connection behind', async (t) => {
-  const { url, closed } = await serveFrozen(t);
-  const startMs = performance.now();
-  await assert.rejects(connect(url, { ...options, timeoutMs: 200 }).put('k', 'v'), {
-    code: 'TIMEOUT',
-    outcome: 'not-applied',
-  });
-  await closed;
-  assert.ok(
-    performance.now() - startMs < 9_000,
-    "only undici's own timeout of 10 s has closed the connection",
-  );
+  const { url, accepted } = await serveFrozen(t);
+  const connectErrors = watchConnectErrors(t);
+  const controller = new AbortController();
+  const sent = createTransport()(url, createRequest({ method: 'PUT', signal: controller.signal }), 'whole');
+  const socket = await accepted;
+  controller.abort();
+  await Promise.all([assert.rejects(sent, wasNeverSent), once(socket.resume(), 'close')]);
+  assert.deepEqual([...connectErrors], ['UND_ERR_INFO']);
+  const write = connect(url, { ...options, timeoutMs: 50 }).put('k', 'v');
+  await assert.rejects(write, { code: 'TIMEOUT', outcome: 'not-applied' });
 });
 
 test('a write that times out after it was sent has an unknown outcome', async (t) => {
@@ -150,10 +160,12 @@ test('a write whose connection does not open goes to the next node [slow]', asyn
     await once(port, 'listening');
     urls.push(`https://127.0.0.1:${(port.address() as AddressInfo).port}`);
   }
-  const db = connect(urls, { ...options, ca });
+  const connectErrors = watchConnectErrors(t);
+  const db = connect(urls, { ...options, ca, timeoutMs: 120_000 });
   await db.put('k', 1);
   await db.put('k', 2);
   assert.deepEqual(writers, writers[0] === 0 ? [0, 1] : [1, 0]);
+  assert.deepEqual([...connectErrors], ['UND_ERR_INFO']);
 });
 
 test('a redirect is followed once, with the body, and without credentials to another origin', async (t) => {
