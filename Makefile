@@ -72,7 +72,7 @@ logs: setup ## what they logged last
 smoke: setup ## a put, a get and a delete against the running nodes
 	@$(NPM_RUN) smoke
 
-demo: setup ## six failure stories on real processes
+demo: setup ## seven failure stories on real processes
 	@$(NPM_RUN) demo
 
 kill-%: setup ## SIGKILL one node

@@ -16,6 +16,7 @@ const listedFiles = {
     'test/deploy/install-package.test.ts',
   ],
   'a rolling upgrade from the last release': ['test/e2e/upgrade.test.ts'],
+  'undoing a mistake': ['test/e2e/restore-as-of.test.ts'],
   'the proxy with a killed node': ['test/e2e/proxy-failover.test.ts'],
   'a page of the console in a browser': ['test/e2e/console-ring.test.ts'],
   'typed input and confirmations in the console': ['test/e2e/console-input.test.ts'],

@@ -102,7 +102,7 @@ export type PlanPage = z.infer<typeof planSchema>;
 export const versionSchema = z.object({ version: z.number() });
 export const levelSchema = z.object({ level: z.number() });
 
-/** Only an ordered listing has these fields. */
+/** An ordered listing has these fields. One with `versions=true` has only the last two. */
 const listedValueSchema = z
   .object({
     value: z.string(),
@@ -111,6 +111,8 @@ const listedValueSchema = z
     stored_type: z.string(),
     etag: z.string(),
     expires_at: z.int(),
+    /** The keys of a key group share it. */
+    record_version: z.string(),
   })
   .partial();
 

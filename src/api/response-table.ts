@@ -123,6 +123,8 @@ export const responseTable = {
     keys: z.number(),
     wal_bytes: z.number(),
     redis_files: z.array(z.string()).optional(),
+    /** compat(0.12.0): absent from the replies of that release. */
+    history: z.object({ start_ms: z.number().nullable(), now_ms: z.number(), bytes: z.number() }).optional(),
   }),
   'GET /debug/repair': jobProgressSchema,
   'POST /debug/repair': jobSchema,

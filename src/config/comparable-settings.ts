@@ -25,6 +25,7 @@ export function listComparableSettings(settings: ClusterSettings): ComparableSet
     hintedHandoff: config.hintedHandoff,
     upgrade: config.upgrade,
     scrubDays: (config.scrubMs ?? 0) / 86_400_000,
+    historyHours: (config.historyMs ?? 0) / 3_600_000,
     durability: formatDurability(settings.durability),
     allowedOrigins: [...new Set(settings.allowedOrigins)].toSorted(),
     redisFlush: settings.redisFlush,

@@ -72,6 +72,7 @@ test('every optional field is read', () => {
       antiEntropy: false,
       hintedHandoff: false,
       scrubDays: 1.5,
+      historyHours: 0.5,
       redisFlush: true,
       redisTransactions: 'one-key',
       redisUnordered: ['rl:', 'cache:'],
@@ -97,6 +98,7 @@ test('every optional field is read', () => {
     antiEntropy: false,
     hintedHandoff: false,
     scrubMs: 129_600_000,
+    historyMs: 1_800_000,
     upgrade: 'manual',
   });
   assert.deepEqual(settings.nodes[0]?.peerAddress, { host: '::1', port: 9101 });

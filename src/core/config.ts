@@ -123,6 +123,8 @@ export interface NodeConfig extends SharedSettings {
   readonly caches?: readonly CacheLimit[];
   /** Interval between scrubs, in which a node reads and verifies its whole store. Defaults to `defaultScrubMs`; 0 disables scrubbing. */
   readonly scrubMs?: number;
+  /** How far back `restore --as-of` may reach. Defaults to `defaultHistoryMs`; 0 keeps no history. */
+  readonly historyMs?: number;
 }
 
 export const defaultTiming: Timing = {
@@ -165,3 +167,6 @@ export function choosePartitionCount(nodeCount: number, vnodes: number): number 
 export function isMember(config: NodeConfig, id: string): id is NodeId {
   return config.members.some((member) => member.id === id);
 }
+
+/** One day, so that a mistake of the evening can be undone the next morning. */
+export const defaultHistoryMs = 24 * 3_600_000;

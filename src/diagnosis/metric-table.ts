@@ -426,8 +426,21 @@ const machineMetrics: readonly Metric[] = [
   {
     name: 'mini_dynamo_disk_free_bytes',
     type: 'gauge',
-    help: 'Free space on the file system that holds the data directory.',
-    read: ({ process }) => process?.disk?.freeBytes,
+    help: 'Free space on the file system that holds the data directory, including the space of the history.',
+    read: ({ node, process }) => process?.disk && process.disk.freeBytes + node.storage().sharedHistoryBytes,
+  },
+  {
+    name: 'mini_dynamo_history_seconds',
+    type: 'gauge',
+    help: 'How far back the history for restore --as-of reaches on this node.',
+    read: ({ node }) =>
+      Math.max(0, node.timestampNow() - (node.storage().historyStartMs ?? Infinity)) / 1_000,
+  },
+  {
+    name: 'mini_dynamo_history_bytes',
+    type: 'gauge',
+    help: 'Size of the files that are kept only for the history.',
+    read: ({ node }) => node.storage().historyBytes,
   },
   {
     name: 'mini_dynamo_disk_size_bytes',

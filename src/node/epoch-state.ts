@@ -51,6 +51,7 @@ import { TransferResponder } from './repair/transfer-responder.ts';
 import { RegionAntiEntropy } from './regions/region-anti-entropy.ts';
 import type { RegionPeers, RegionRequest } from './regions/region-peers.ts';
 import { RegionSender } from './regions/region-sender.ts';
+import { createHistoryPolicy } from './backup/history-policy.ts';
 import { Replica } from './replica.ts';
 import type { ServingGate } from './serving-gate.ts';
 import { PartitionAuthority } from './partition-authority.ts';
@@ -172,6 +173,7 @@ export class EpochState {
       liveRemoteNodes: () => regions?.status().flatMap(({ up }) => up) ?? [],
       fetchForeignPartitions: (member) => this.#fetchForeignPartitions(member),
     }));
+    store.history.policy = createHistoryPolicy(services, epochConfig, authority);
     const isAuthoritative = (partition: number): boolean => authority.isAuthoritative(partition);
     this.#rpc = new RemoteCalls({
       ...services,

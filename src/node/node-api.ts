@@ -185,6 +185,12 @@ export interface HintStatus {
 }
 
 /** Operator actions: explain a key, check whether the node may be stopped, and maintain stored data. */
+export interface PastRequest {
+  readonly asOfMs: number;
+  /** Prefixes of stored keys. One without the prefix of a database is in database 0. */
+  readonly prefixes: readonly Uint8Array[];
+}
+
 export interface OperatorApi {
   /** Reports whether this node can safely be stopped now. Queries every other member. Never rejects. */
   checkSafeToStop(): Promise<SafeToStopStatus>;
@@ -206,6 +212,8 @@ export interface OperatorApi {
   compact(): Promise<void>;
   /** Creates a consistent copy of the store in a new folder of the data directory, with hard links where there are any. */
   backup(path: string): Promise<void>;
+  /** Like `backup`, but copies only some keys, as they were at an earlier time. Rejects if the history does not reach back that far. */
+  copyPast(path: string, request: PastRequest): Promise<void>;
 }
 
 /** A member as this node and the other members see it. */

@@ -77,6 +77,7 @@ function createAuthority(setup: Setup): {
     store: {
       status: () => ({ lossReason }) as StoreStatus,
       setAuthoritative: (partition, isAuthoritative) => notes.push({ partition, isAuthoritative }),
+      history: { policy: () => undefined, end: () => Promise.resolve(false) },
       clearLoss: () => {
         lossReason = false;
         notes.push('the store is authoritative again');

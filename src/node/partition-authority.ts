@@ -42,7 +42,7 @@ export interface PartitionAuthorityOptions {
     readonly timing: Pick<Timing, 'requestTimeoutMs'>;
   };
   readonly placement: PlacementTable;
-  readonly store: Pick<Store, 'status' | 'setAuthoritative' | 'clearLoss'>;
+  readonly store: Pick<Store, 'status' | 'setAuthoritative' | 'clearLoss' | 'history'>;
   readonly clusterFile: Pick<ClusterFile, 'state' | 'update'>;
   readonly observer: Observer;
   /** When this incarnation of the node began, in monotonic time. */
@@ -255,6 +255,8 @@ export class PartitionAuthority {
     }
     if (promotedCount > 0) observer.count('evidence.partitions-restored', promotedCount);
     if (this.#syncingPartitions.size === 0 && this.#gainedCount > 0) {
+      // The history lacks the earlier versions of the gained partitions.
+      await store.history.end();
       await clusterFile.update((state) => ({ ...state, vouched: new Set(this.#ownedPartitions) }));
       this.#gainedCount = 0;
     }

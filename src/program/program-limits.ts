@@ -29,6 +29,8 @@ export const programLimits = {
   importLineBytesMax: 129 * mebibyte,
   /** Maximum number of lines that may fail before an import stops. Each failed line is reported. */
   importErrorsMax: 20,
+  /** Maximum number of keys in the scope of `restore --as-of`. It holds their names, at about 400 bytes each. */
+  asOfKeysMax: 5_000_000,
   /** A `node.log` larger than this is rotated when its node starts; the previously rotated file is deleted. */
   nodeLogBytesMax: 16 * mebibyte,
   /** Maximum log output to buffer for a slow reader; further lines are dropped and counted. */

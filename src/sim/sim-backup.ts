@@ -1,6 +1,8 @@
 /** Takes a backup of a simulated cluster and merges it back, as `backup` and `restore --merge` do, but without HTTP. */
 
 import { crc32 } from '../core/bytes/crc32.ts';
+import type { ReplicaTable } from '../core/cluster/cluster-record.ts';
+import type { NodeId } from '../core/config.ts';
 import { StoreError } from '../core/errors.ts';
 import { toOriginalVersion } from '../core/record/history.ts';
 import type { StoredRecord } from '../core/record/record.ts';
@@ -15,10 +17,11 @@ import { SimDisk } from './disk/sim-disk.ts';
 import { ProcessScope } from './kernel/process-scope.ts';
 import { SimClock, SimClockHardware } from './kernel/sim-clock.ts';
 import type { SimRandom } from './kernel/sim-random.ts';
+import type { World } from './kernel/world.ts';
 import type { ScenarioContext } from './scenarios/fault-phase.ts';
 import type { SimNode } from './sim-node.ts';
 
-const folder = 'backups/taken';
+export const backupFolder = 'backups/taken';
 /** How many milliseconds a node waits for the others at each step of a cut. */
 const cutPollsMax = 1_000;
 
@@ -70,7 +73,7 @@ export async function takeConsistentBackup(
       await meet('marked');
       if (resume()) counts.resumed++;
     };
-    return await backUpNode(client, node, () => operator.backup(folder, cut));
+    return await backUpNode(client, node, () => operator.backup(backupFolder, cut));
   };
   const disks = await Promise.all(cluster.nodes.map(copy));
   return counts.resumed === nodeCount ? await readBackup(context, random, disks) : undefined;
@@ -88,20 +91,37 @@ async function readBackup(
     ),
   );
   if (cluster.nodes.length - diskByNode.size >= plan.quorum.w) return undefined;
+  const replicaTable = Array.from({ length: plan.partitions }, (_, partition) =>
+    cluster.placement.replicaIds(partition),
+  );
+  return await withBackupRecords({ world, random, disks: diskByNode, replicaTable }, listRecords);
+}
+
+export async function withBackupRecords<Result>(
+  options: {
+    readonly world: World;
+    readonly random: SimRandom;
+    readonly disks: ReadonlyMap<NodeId, SimDisk>;
+    readonly replicaTable: ReplicaTable;
+  },
+  read: (records: BackupRecords) => Promise<Result>,
+): Promise<Result> {
+  const { world, random, disks, replicaTable } = options;
   const { scheduler } = world;
   const scope = new ProcessScope('backup', scheduler);
   const clock = new SimClock({ hardware: new SimClockHardware({ scheduler }), scheduler, random, scope });
-  const { partitions: partitionCount } = plan;
-  const replicaTable = Array.from({ length: partitionCount }, (_, partition) =>
-    cluster.placement.replicaIds(partition),
-  );
-  const backup = await BackupRecords.open(diskByNode, { replicaTable, checksum: crc32, clock, random });
-  const records: StoredRecord[] = [];
-  for (let partition = 0; partition < partitionCount; partition++) {
-    for await (const batch of backup.readBatches(partition)) records.push(...batch);
-  }
+  const backup = await BackupRecords.open(disks, { replicaTable, checksum: crc32, clock, random });
+  const result = await read(backup);
   await backup[Symbol.asyncDispose]();
   scope.kill();
+  return result;
+}
+
+export async function listRecords(backup: BackupRecords): Promise<readonly StoredRecord[]> {
+  const records: StoredRecord[] = [];
+  for (let partition = 0; partition < backup.partitionCount; partition++) {
+    for await (const batch of backup.readBatches(partition)) records.push(...batch);
+  }
   return records;
 }
 
@@ -109,7 +129,7 @@ async function readBackup(
 export async function backUpNode(
   client: SimClient,
   node: SimNode,
-  backUp = (api: NodeApi): Promise<void> => api.operator.backup(folder),
+  backUp = (api: NodeApi): Promise<void> => api.operator.backup(backupFolder),
 ): Promise<SimDisk | undefined> {
   const { kind } = await client.call(node, (api) =>
     backUp(api).then(
@@ -118,8 +138,8 @@ export async function backUpNode(
     ),
   );
   const copy = new SimDisk();
-  for (const path of node.disk.paths().filter((candidate) => candidate.startsWith(`${folder}/`))) {
-    copy.writeNow(path.slice(folder.length + 1), node.disk.readNow(path) ?? new Uint8Array(0));
+  for (const path of node.disk.paths().filter((candidate) => candidate.startsWith(`${backupFolder}/`))) {
+    copy.writeNow(path.slice(backupFolder.length + 1), node.disk.readNow(path) ?? new Uint8Array(0));
     node.disk.removeNow(path);
   }
   return kind === 'copied' ? copy : undefined;

@@ -160,6 +160,10 @@ export const storageLimits = {
   reserveStepFraction: 1 / 16,
   /** The maximum number of obsolete segment files that are kept for reuse. One compaction usually frees about this many. */
   spareFilesMax: 5,
+  /** The share of the disk's free space that the history may take. The rest absorbs a burst of writes without ending the history. */
+  historyFreeSpaceFraction: 1 / 4,
+  /** How far ahead of the clock a history may start. It is far more than the skew of clocks that work. */
+  historyFutureMsMax: 60_000,
   /**
    * The maximum number of corrupt log ranges that are reported to the operator. The `quarantine` directory also holds the ranges beyond
    * this limit.

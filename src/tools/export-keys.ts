@@ -156,8 +156,13 @@ export async function fetchKeyNames(client: RetryingClient, cursor: string): Pro
 
 type KeysPage = z.infer<typeof keysSchema>;
 
-async function fetchKeysPage(client: RetryingClient, prefix: string, cursor: string): Promise<KeysPage> {
-  const path = `/keys?cursor=${cursor}&prefix=${encodeURIComponent(prefix)}`;
+export async function fetchKeysPage(
+  client: RetryingClient,
+  prefix: string,
+  cursor: string,
+  { withVersions = false } = {},
+): Promise<KeysPage> {
+  const path = `/keys?cursor=${cursor}&prefix=${encodeURIComponent(prefix)}${withVersions ? '&versions=true' : ''}`;
   const reply = await client.send({ method: 'GET', path });
   if (reply.status !== 200) throw new CommandFailure(formatErrorReply(reply.status, reply.body));
   const page = parseReply(reply.body, keysSchema);

@@ -26,7 +26,7 @@ const compilerOptions = {
   noEmit: true,
   target: 'es2024',
   module: 'nodenext',
-  lib: ['es2024', 'esnext.disposable'],
+  lib: ['es2025', 'esnext.disposable'],
   types: ['node'],
   typeRoots: [path.join(root, 'node_modules/@types')],
   allowImportingTsExtensions: true,

@@ -5,10 +5,10 @@ import { test } from 'node:test';
 
 import { runCommand } from './run-command.ts';
 
-test('demo runs its six stories without a failed step', async () => {
+test('demo runs its seven stories without a failed step', async () => {
   const { code, stdout, stderr } = await runCommand(['demo']);
   assert.equal(code, 0, `${stdout}${stderr}`);
-  assert.equal(stdout.match(/^\d\. /gm)?.length, 6);
+  assert.equal(stdout.match(/^\d\. /gm)?.length, 7);
   assert.doesNotMatch(stdout, /✘/);
   assert.match(stdout, /All \d+ steps passed\.\n$/);
 });

@@ -152,14 +152,14 @@ test('status has a line for each node with its statistics', async () => {
   const [heading, ...lines] = status.slice(status.search(/^NODE /m)).split('\n');
   assert.match(
     heading ?? '',
-    /^NODE +ADDRESS +UP +READY +KEYS +LOG +HINTS +PARTITIONS +PEERS +IN-SYNC +FLOOR +VOUCHES +SPARE$/,
+    /^NODE +ADDRESS +UP +READY +KEYS +LOG +HINTS +PARTITIONS +PEERS +IN-SYNC +FLOOR +HISTORY +VOUCHES +SPARE$/,
   );
   const rows = lines.filter((line) => /^n\d +\d/.test(line));
   assert.equal(rows.length, 3);
   for (const line of rows)
     assert.match(
       line,
-      /^n\d +127\.0\.0\.1:\d+ +yes +yes +\d+ +[\d.]+ \w+ +\d+ +256 +plain +(?:yes|no \(\d+\)) +(?:none|\d+ min(?: \d+ s)?) +(?:yes|no \(fresh\)) +(?:yes|no)$/,
+      /^n\d +127\.0\.0\.1:\d+ +yes +yes +\d+ +[\d.]+ \w+ +\d+ +256 +plain +(?:yes|no \(\d+\)) +(?:none|\d+ min(?: \d+ s)?) +(?:none|\d+ m?s|\d+ min) +(?:yes|no \(fresh\)) +(?:yes|no)$/,
     );
 });
 

@@ -11,6 +11,7 @@ import { edgeMutations } from './edge-mutations.ts';
 import { floorMutations } from './floor-mutations.ts';
 import { clientMutations } from './client-mutations.ts';
 import { groupMutations } from './group-mutations.ts';
+import { historyMutations } from './history-mutations.ts';
 import { homeMutations } from './home-mutations.ts';
 import { hostResolverMutations } from './host-resolver-mutations.ts';
 import { hungDiskMutations } from './hung-disk-mutations.ts';
@@ -92,6 +93,7 @@ export const mutations: readonly Mutation[] = [
   ...doublewriteMutations,
   ...fullDiskMutations,
   ...backupMutations,
+  ...historyMutations,
   ...migrationMutations,
   ...logBoundMutations,
   ...edgeMutations,

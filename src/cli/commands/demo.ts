@@ -18,7 +18,7 @@ const interruptedExitCode = 130;
 
 export const demoCommand = withExamples(
   new Command('demo')
-    .description('run six failure scenarios on temporary clusters of real processes')
+    .description('run seven failure scenarios on temporary clusters of real processes')
     .addOption(jsonOption())
     .action(demo),
   [['demo', '']],

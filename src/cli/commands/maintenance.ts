@@ -241,7 +241,9 @@ async function scrubNode(node: InspectedNode, { options, result }: JobContext): 
 
 export const compactCommand = withExamples(
   inspectCommand('compact')
-    .description('free the disk space of superseded versions and purged tombstones now')
+    .description(
+      'free the disk space of superseded versions and purged tombstones now; this ends the history',
+    )
     .argument('[ids...]', 'only these nodes')
     .addOption(jsonOption())
     .action(compact),
@@ -252,7 +254,11 @@ export const compactCommand = withExamples(
 );
 
 async function compact(ids: readonly string[], options: MaintenanceOptions): Promise<void> {
-  await runOnAll(await chooseNodes(ids, options), options, compactNode);
+  const nodes = await chooseNodes(ids, options);
+  printDiagnostic(
+    'This ends the history of these nodes: restore --as-of can no longer use them for earlier times.',
+  );
+  await runOnAll(nodes, options, compactNode);
 }
 
 async function compactNode(node: InspectedNode, { options, result }: JobContext): Promise<void> {

@@ -76,8 +76,8 @@ const subcommandsByHeading: Readonly<Record<string, readonly Subcommand[]>> = {
   'Backup and migration:': [
     ['backup <folder>', 'take an online backup', async () => (await import('./backup.ts')).backupCommand],
     [
-      'restore <folder> [ids...]',
-      'restore a backup',
+      'restore [folder] [ids...]',
+      'undo a mistake, or restore a backup',
       async () => (await import('./restore.ts')).restoreCommand,
     ],
     [

@@ -1,6 +1,6 @@
 /**
  * `mini-dynamo restore <folder>`: restores a backup into the data directories of stopped nodes. With `--merge`, it writes the backup's keys
- * to a running cluster instead.
+ * to a running cluster instead. With `--as-of`, it needs no backup (restore-as-of.ts).
  */
 
 import { createReadStream } from 'node:fs';
@@ -25,6 +25,7 @@ import {
   type BackupManifest,
 } from '../../tools/backup/backup-manifest.ts';
 import { throwIfUnfinished, runLongTask, type LongTask } from '../../tools/long-task.ts';
+import { selectListedKeys, selectScope, type PastScope } from '../../tools/backup/as-of/past-scope.ts';
 import { KeyList } from '../../tools/backup/key-list.ts';
 import { KeySelection } from '../../tools/backup/key-selection.ts';
 import { mergeBackup, type MergeBackupResult } from '../../tools/backup/merge-backup.ts';
@@ -34,6 +35,7 @@ import { restoreFolders, type RestoreTarget } from '../../tools/backup/restore-f
 import { chooseTarget, clientCommand, type ClientOptions } from '../options/client-command.ts';
 import { parseInteger, withExamples, withPrivateFiles } from '../options/command-options.ts';
 import { withScopeOptions } from '../options/scope-options.ts';
+import { restoreAsOf } from './restore-as-of.ts';
 
 interface RestoreOptions extends ClientOptions, ScopeOptions {
   readonly dataDir: string;
@@ -41,6 +43,8 @@ interface RestoreOptions extends ClientOptions, ScopeOptions {
   readonly wholeCluster?: boolean;
   readonly replace?: boolean;
   readonly merge?: boolean;
+  readonly asOf?: string;
+  readonly all?: boolean;
   readonly overwrite?: boolean;
   readonly key?: readonly string[];
   readonly keysFrom?: string;
@@ -52,9 +56,16 @@ interface RestoreOptions extends ClientOptions, ScopeOptions {
 
 export const restoreCommand = withExamples(
   withScopeOptions(withPrivateFiles(clientCommand('restore')))
-    .description('restore a backup into the data directories of stopped nodes, or into a running cluster')
-    .argument('<folder>', 'the backup')
+    .description(
+      'set keys back to an earlier time, or restore a backup into stopped nodes or a running cluster',
+    )
+    .argument('[folder]', 'the backup')
     .argument('[ids...]', 'only these stopped nodes')
+    .option(
+      '--as-of <time>',
+      'without a backup: set keys of the running cluster back to 14:02, an ISO time or "10m ago"',
+    )
+    .option('--all', 'with --as-of: all keys of all databases')
     .option(
       '-d, --data-dir <folder>',
       'where the stopped nodes keep their data, one folder each',
@@ -79,17 +90,17 @@ export const restoreCommand = withExamples(
     )
     .option(
       '--key <key>',
-      'with --merge: only this key, in database 0 or those of --db; repeatable',
+      'with --merge or --as-of: only this key, in database 0 or those of --db; repeatable',
       collectKey,
     )
     .option(
       '--keys-from <file>',
-      'with --merge: replace the keys in these lines of an export, unless they have changed since',
+      'with --merge or --as-of: replace the keys in these lines of an export, unless they have changed since',
       parseListPath,
     )
     .option(
       '--dry-run',
-      'with --merge: write nothing, and show which keys would be created, replaced or left',
+      'with --merge or --as-of: write nothing, and show which keys would be created, replaced or left',
     )
     .option('--json', 'print one JSON object, for scripts')
     .option('--partial', 'restore even if nodes are missing from the backup; some writes may then be missing')
@@ -101,6 +112,8 @@ export const restoreCommand = withExamples(
     )
     .action(restore),
   [
+    ['restore --as-of 14:02 --db 3 --dry-run', 'preview the undoing of a mistake'],
+    ['restore --as-of "10m ago" --prefix cart:', 'undo the last ten minutes of some keys'],
     ['restore /backups/monday', 'the stopped cluster of nodes.json'],
     ['restore /backups/monday n2 --replace', 'one stopped node'],
     ['restore /backups/monday n2 --to /var/lib/mini-dynamo --whole-cluster', 'on each machine'],
@@ -122,7 +135,18 @@ function parseListPath(path: string, previous: string | undefined): string {
   return path;
 }
 
-async function restore(path: string, ids: readonly string[], options: RestoreOptions): Promise<void> {
+async function restore(
+  path: string | undefined,
+  ids: readonly string[],
+  options: RestoreOptions,
+): Promise<void> {
+  const { asOf } = options;
+  if (asOf !== undefined) {
+    const scope = await readPastScope(path, options);
+    return await runLongTask((task) => restoreAsOf(task, scope, { ...options, asOf }));
+  }
+  if (path === undefined) throw new UsageFailure('Name the folder of a backup, or give --as-of <time>.');
+  if (options.all === true) throw new UsageFailure('--all requires --as-of.');
   const isMerge = options.merge === true;
   const hasSelection = (options.db ?? options.prefix ?? options.key) !== undefined;
   if (!isMerge && (hasSelection || options.dryRun === true))
@@ -194,6 +218,25 @@ async function merge(
       ? ''
       : `\nKeys outside database 0 have a prefix. Try ${suggestions.join(' or ')}.`;
   throw new CommandFailure(`The backup has no value for ${unmatched.join(', ')}.${hint}`);
+}
+
+async function readPastScope(path: string | undefined, options: RestoreOptions): Promise<PastScope> {
+  const { merge, overwrite, partial, replace, to, wholeCluster, from, db, prefix, key, keysFrom, all } =
+    options;
+  if (path !== undefined)
+    throw new UsageFailure('--as-of takes no backup. Put a time with spaces in quotes: --as-of "10m ago".');
+  if ((merge ?? overwrite ?? partial ?? replace ?? to ?? wholeCluster) !== undefined || from > 0)
+    throw new UsageFailure(
+      '--as-of cannot be combined with the options for a backup, such as --merge or --from.',
+    );
+  if ([db ?? prefix ?? key, keysFrom, all].filter((choice) => choice !== undefined).length !== 1)
+    throw new UsageFailure(
+      '--as-of needs one choice of keys: --db, --prefix or --key; or --keys-from; or --all for all databases.',
+    );
+  const selection = await readSelection(options);
+  return selection instanceof KeyList
+    ? selectListedKeys(selection)
+    : selectScope(KeyScope.parse(options), key);
 }
 
 async function readSelection(options: RestoreOptions): Promise<KeySelection | KeyList> {

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 
 import type { Command } from 'commander';
 
+import { formatDuration } from '../../core/text/format-duration.ts';
 import { formatSize } from '../../core/text/format-size.ts';
 import { defaultDataRoot } from '../../config/default-nodes-file.ts';
 import { escapeControls } from '../../core/text/quote-text.ts';
@@ -65,6 +66,7 @@ const columnTitles = [
   'PEERS',
   'IN-SYNC',
   'FLOOR',
+  'HISTORY',
   'VOUCHES',
   'SPARE',
 ];
@@ -73,6 +75,7 @@ const columnTitles = [
 const legend = [
   'LOG: stored data. HINTS: writes held for other nodes. PEERS: encryption. IN-SYNC: matches the other replicas.',
   'FLOOR: age from which tombstones are purged. VOUCHES: has lost no acknowledged write. SPARE: safe to stop.',
+  'HISTORY: how far back restore --as-of can go.',
 ].join('\n');
 
 /** The output of `status --json`. A field is null if no node reported it. */
@@ -206,9 +209,16 @@ function toCells(row: Row): readonly string[] {
     peerTlsCell(row.peers),
     inSyncCell(row.sync),
     floorCell(row.floor, Date.now()),
+    historyCell(row),
     authoritativeCell(row.antiEntropy),
     safeToStop === undefined ? emptyCell : safeToStop.spare ? 'yes' : 'no',
   ];
+}
+
+function historyCell({ storage }: Row): string {
+  if (storage?.history === undefined) return emptyCell;
+  const { start_ms: startMs, now_ms: nowMs } = storage.history;
+  return startMs === null ? 'none' : formatDuration(nowMs - startMs, { isRough: true });
 }
 
 function toNodeJson(row: Row, traffic: TrafficPage | undefined) {
@@ -230,6 +240,7 @@ function toNodeJson(row: Row, traffic: TrafficPage | undefined) {
     peer_tls: row.peers === undefined ? null : row.peers.tls !== null,
     in_sync: row.sync?.level ?? null,
     floor_ms: floorsMs.length === 0 ? null : Math.min(...floorsMs),
+    history_start_ms: storage?.history?.start_ms ?? null,
     vouches: row.antiEntropy?.evidence.complete ?? null,
     spare: row.safeToStop?.spare ?? null,
     resources: traffic?.nodes.find((node) => node.id === id)?.resources ?? null,

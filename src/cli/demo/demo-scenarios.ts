@@ -12,6 +12,10 @@ import { callRoute, toInspectedNode } from '../../program/api-client/typed-reque
 import { expect, type StepRunner } from './step-runner.ts';
 import type { TemporaryCluster } from '../../testing/temporary-cluster.ts';
 import { waitUntil } from '../../program/wait-until.ts';
+import { selectScope } from '../../tools/backup/as-of/past-scope.ts';
+import { LongTask } from '../../tools/long-task.ts';
+import { KeyScope } from '../../tools/redis-migration/key-scope.ts';
+import { recoverAsOf } from '../commands/restore-as-of.ts';
 
 /** Maximum wait for hinted handoff or repair, which usually takes seconds. */
 const repairTimeoutMs = 30_000;
@@ -61,6 +65,7 @@ export const demoParts: readonly DemoPart[] = [
       },
     ],
   },
+  { cluster: { nodes: 3 }, scenarios: [{ title: '7. A mistake is undone without a backup', run: runUndo }] },
 ];
 
 type Step = readonly [sentence: string, action: () => Promise<void>];
@@ -224,6 +229,39 @@ function runRestart(cluster: TemporaryCluster, runner: StepRunner): Promise<bool
     ],
     ['they are started again', () => cluster.start()],
     [`all ${restartKeyCount} keys are read back with their new values`, () => readAll('second')],
+  ]);
+}
+
+function runUndo(cluster: TemporaryCluster, runner: StepRunner): Promise<boolean> {
+  let asOf = '';
+  const noteTime = async (): Promise<boolean> => {
+    const pages = await Promise.all(
+      cluster.nodes.map((node) => callRoute(toInspectedNode(node.address), 'GET /debug/persist')),
+    );
+    const nowMs = Math.max(...pages.map(({ history }) => history?.now_ms ?? 0));
+    asOf = new Date(nowMs).toISOString();
+    await waitUntil(() => Promise.resolve(Date.now() > nowMs), { timeoutMs: repairTimeoutMs });
+    return pages.every(({ history }) => (history?.start_ms ?? Infinity) <= nowMs);
+  };
+  const scope = selectScope(KeyScope.parse({ prefix: ['cart/'] }), undefined);
+  return runSteps(runner, [
+    ['a cart is written', () => putVia(cluster, 'n1', 'cart/1', 'apples')],
+    [
+      'the time is noted; every node keeps a history by default',
+      async () => expect(await waitUntil(noteTime, { timeoutMs: repairTimeoutMs }), 'a node has no history'),
+    ],
+    ['the cart is deleted by mistake', () => deleteVia(cluster, 'n2', 'cart/1')],
+    ['a wrong cart is written', () => putVia(cluster, 'n2', 'cart/2', 'pears')],
+    [
+      'restore --as-of <that time> --prefix cart/ brings back one key, and deletes the other',
+      async () => {
+        const options = { config: cluster.local.configPath, asOf };
+        const { report } = await recoverAsOf(new LongTask(), scope, options, () => undefined);
+        const { created, deleted } = report.tallies;
+        expect(created.count === 1 && deleted.count === 1, report.format({ isDryRun: false }));
+      },
+    ],
+    ['the cart is read again', () => expectRead(cluster, 'n3', 'cart/1', 'apples')],
   ]);
 }
 

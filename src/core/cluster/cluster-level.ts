@@ -29,4 +29,6 @@ export const featureLevels = {
   modifiedTimes: 8,
   /** A transaction on three nodes commits without intents, and versions keep the field `lastDirectCommit`. */
   directCommits: 8,
+  /** Stores keep a history. An earlier release would compact without raising its start. */
+  history: 8,
 } as const;

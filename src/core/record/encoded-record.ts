@@ -2,6 +2,7 @@
 
 import { readUint16, readUint48 } from '../bytes/bytes.ts';
 import { outOfRange, StoreError } from '../errors.ts';
+import type { KeyBytes } from './key-bytes.ts';
 import { recordKeyOffset, tombstoneFlag } from './record.ts';
 import type { Token } from '../ring/token.ts';
 import type { Partitioner } from '../ring/partitioner.ts';
@@ -37,4 +38,14 @@ export function isEncodedDeleteOrExpiry(bytes: Uint8Array, start: number): boole
 /** The expiry time of the encoded record at `start`; 0 if it has none. The record must already have been verified. */
 export function readEncodedExpiry(bytes: Uint8Array, start: number): number {
   return readUint48(bytes, start + recordExpiryOffset(readUint16(bytes, start + 6)));
+}
+
+/** The key of the encoded record at `start`. The record must already have been verified. */
+export function readEncodedKey(bytes: Uint8Array, start: number): KeyBytes {
+  return { source: bytes, keyStart: start + recordKeyOffset, keyLength: readUint16(bytes, start + 6) };
+}
+
+/** The wall-clock part of the timestamp of the encoded record at `start`. The record must already have been verified. */
+export function readEncodedWallMs(bytes: Uint8Array, start: number): number {
+  return readUint48(bytes, start + recordKeyOffset + readUint16(bytes, start + 6) + 8);
 }

@@ -18,7 +18,7 @@ import { allocateBytes } from '../bytes/byte-pool.ts';
 import { FieldReader, FieldWriter } from '../bytes/field-io.ts';
 import { encodedLength, listOf, shortText, type Field } from '../bytes/field-codecs.ts';
 import { StoreError } from '../errors.ts';
-import type { Dot } from '../record/dot.ts';
+import { formatDot, type Dot } from '../record/dot.ts';
 import { startsWith, type KeyBytes } from '../record/key-bytes.ts';
 
 export interface LedgerEntry {
@@ -37,6 +37,11 @@ const entriesMax = 100_000;
 
 export function ledgerKey(nodeId: string, index: number): Uint8Array {
   return encoder.encode(`@db0/steps/${nodeId}/${index}`);
+}
+
+/** In a copy for `restore --as-of`, which has no ledgers, this key exists if the transaction has committed. */
+export function commitMarkerKey(ballot: Dot): Uint8Array {
+  return encoder.encode(`@db0/steps/committed/${formatDot(ballot)}`);
 }
 
 /**

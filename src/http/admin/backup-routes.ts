@@ -2,7 +2,7 @@
  * Routes that copy this node's store, for `mini-dynamo backup`.
  *
  *   POST   /debug/backup                         starts a copy. With `?moment=common`, all nodes' copies end at a consistent cut
- *                                                (consistent-cut.ts)
+ *                                                (consistent-cut.ts). With `past` in the body, it copies some keys as they were
  *   GET    /debug/backup                         reports the copy's progress and files
  *   GET    /debug/backup/file?copy=&path=&from=  reads a chunk of one file; empty at end of file
  *   DELETE /debug/backup?copy=                   removes the copy
@@ -42,6 +42,9 @@ export interface BackupCopyStore {
   recordBackup(wallMs: number): Promise<void>;
 }
 
+const copyBodySchema = z.strictObject({
+  past: z.strictObject({ as_of_ms: z.int().min(0), prefixes: z.array(z.string()) }).optional(),
+});
 const cutBodySchema = z.strictObject({ to: z.enum(cutRequests) });
 const cutQuerySchema = z.object({
   hold_ms: z
@@ -80,12 +83,19 @@ export function backupRoutes(node: NodeApi, copyStore: BackupCopyStore): readonl
   });
   return [
     route('GET /debug/backup', 'admin', () => json(jobJson(job, copyJson))),
-    routeWithBody('POST /debug/backup', 'admin', emptyBodySchema, ({ query }) => {
+    routeWithBody('POST /debug/backup', 'admin', copyBodySchema, ({ body: { past }, query }) => {
       const activeCut = parseQuery(query)['moment'] === 'common' ? consistentCut : undefined;
       const { lossReason } = node.storage();
       const isFetching = watchFetching(node);
+      const copyTo = (path: string): Promise<void> =>
+        past === undefined
+          ? (activeCut?.copyTo(path) ?? operator.backup(path))
+          : operator.copyPast(path, {
+              asOfMs: past.as_of_ms,
+              prefixes: past.prefixes.map((prefix) => Buffer.from(prefix)),
+            });
       job.start(async () => ({
-        ...(await copyStore.create((path) => activeCut?.copyTo(path) ?? operator.backup(path))),
+        ...(await copyStore.create(copyTo)),
         isRebuilding: lossReason !== false && lossReason !== 'fresh',
         isFetching,
       }));

@@ -9,6 +9,7 @@
  * only some keys, each page ends at a key that the user may read; see `scan-readable.ts`.
  */
 
+import { formatDot } from '../../core/record/dot.ts';
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import { badRequest, StoreError } from '../../core/errors.ts';
 import { clientLimits } from '../../serving/client-limits.ts';
@@ -26,13 +27,14 @@ interface KeysQuery {
   readonly from: ScanPosition;
   readonly limit: number;
   readonly prefix: Uint8Array;
+  readonly hasVersions: boolean;
 }
 
 export function keysRoute(node: NodeApi): Route {
   return route('GET /keys', 'user', async ({ query, exchange }) => {
     if (isOrderedListing(query)) return await listInOrder(node, query, exchange);
     const { user, timeline } = exchange;
-    const { from, limit, prefix } = parseKeysQuery(query);
+    const { from, limit, prefix, hasVersions } = parseKeysQuery(query);
     const nowMs = node.wallNow();
     const isVisible = ({ key, fingerprint }: KeyEntry): boolean =>
       !readsAsDeleted(fingerprint, nowMs) &&
@@ -44,7 +46,15 @@ export function keysRoute(node: NodeApi): Route {
         : await node.scan({ from, limit, prefix, timeline, splitsGroups: true });
     if (page.kind !== 'page') throw new StoreError(page.code, page.message);
     return json({
-      keys: page.entries.filter(isVisible).map(({ key }) => toKeyFields(key)),
+      keys: page.entries.filter(isVisible).map(({ key, fingerprint }) =>
+        hasVersions
+          ? {
+              ...toKeyFields(key),
+              record_version: formatDot(fingerprint.dot),
+              ...(fingerprint.expiresAtMs > 0 && { expires_at: fingerprint.expiresAtMs }),
+            }
+          : toKeyFields(key),
+      ),
       cursor: page.next === undefined ? null : formatCursor(page.next),
       // `partial` warns that the user's permissions may hide some keys. Otherwise a tool that copies keys would assume that it had seen
       // them all.
@@ -71,6 +81,7 @@ function parseKeysQuery(query: string): KeysQuery {
   let from: ScanPosition = { high: 0, low: 0 };
   let limit: number = clientLimits.keysPageMax;
   let prefix: Uint8Array = new Uint8Array(0);
+  let hasVersions = false;
   for (const part of query.split('&')) {
     if (part === '') continue;
     const [name = '', ...rest] = part.split('=');
@@ -84,6 +95,8 @@ function parseKeysQuery(query: string): KeysQuery {
       Number(value) <= clientLimits.keysPageMax
     ) {
       limit = Number(value);
+    } else if (part === 'versions=true') {
+      hasVersions = true;
     } else if (name === 'prefix') {
       // HTML forms and most libraries encode a space as `+`.
       prefix = percentDecode(value.replaceAll('+', ' '));
@@ -94,5 +107,5 @@ function parseKeysQuery(query: string): KeysQuery {
       );
     }
   }
-  return { from, limit, prefix };
+  return { from, limit, prefix, hasVersions };
 }

@@ -131,6 +131,7 @@ export function statusRoutes(
     route('GET /debug/persist', 'monitor', async () =>
       json({
         ...persistenceJson(node.storage(), paths),
+        history: historyJson(node),
         scrub: scrubStatusJson(node.operator.scrubStatus()),
         ...cachesJson(node),
         redis_files: await options.listRedisFiles(),
@@ -210,6 +211,11 @@ function hintsJson(node: NodeApi, paths: PersistencePaths): Record<string, unkno
     target_bytes_max: limits.hintBytesPerTargetMax,
     last_error: lastError,
   };
+}
+
+function historyJson(node: NodeApi): Record<string, unknown> {
+  const { historyStartMs, historyBytes } = node.storage();
+  return { start_ms: historyStartMs ?? null, now_ms: Math.ceil(node.timestampNow()), bytes: historyBytes };
 }
 
 function persistenceJson(status: StoreStatus, paths: PersistencePaths): Record<string, unknown> {

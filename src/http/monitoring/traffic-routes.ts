@@ -234,7 +234,7 @@ export async function buildReport(
   user: User | undefined,
 ): Promise<NodeTraffic> {
   const process = await processStats?.();
-  const { logBytes, snapshotBytes } = node.storage();
+  const { logBytes, snapshotBytes, sharedHistoryBytes } = node.storage();
   const [health, master] = [node.health(), masterId()];
   const candidates = listCandidates(node, traffic.prefixes, user);
   const sumLostMs = (kind: string): number =>
@@ -252,7 +252,7 @@ export async function buildReport(
               socket_buffer_bytes: process.socketBufferBytes,
             }),
             data_bytes: logBytes + snapshotBytes,
-            disk_free_bytes: process.disk?.freeBytes ?? null,
+            disk_free_bytes: process.disk === undefined ? null : process.disk.freeBytes + sharedHistoryBytes,
             disk_size_bytes: process.disk?.sizeBytes ?? null,
             paused_ms: sumLostMs('paused'),
             throttled_ms: sumLostMs('throttled'),

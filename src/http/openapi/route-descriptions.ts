@@ -184,6 +184,7 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
       prefix: optionalString,
       limit: optionalInt,
       cursor: optionalString.describe('the cursor returned with the previous page'),
+      versions: z.literal('true').optional().describe('without order: add the version of each key’s record'),
       order: z
         .enum(['asc', 'desc'])
         .optional()

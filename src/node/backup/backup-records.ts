@@ -20,7 +20,7 @@ import { murmur3, type Partitioner } from '../../core/ring/partitioner.ts';
 import { readPartitioner } from '../../storage/node-files/partitioner-marker.ts';
 import { isExpiryUpdate, mayRevivePurgedValue } from '../../core/record/expiry-update.ts';
 import { holdsValueOf, reconcileRecords } from '../../core/siblings/sibling-record.ts';
-import { decodeLedger, isLedgerKey } from '../../core/transactions/ledger.ts';
+import { commitMarkerKey, decodeLedger, isLedgerKey } from '../../core/transactions/ledger.ts';
 import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
@@ -112,21 +112,23 @@ export class BackupRecords implements AsyncDisposable {
     return new BackupRecords(stores, cutoffs, options);
   }
 
-  /** Yields the records of a partition in batches, including tombstones. */
+  /** Yields the records of a partition in batches, including tombstones, but without ledgers. */
   async *readBatches(partition: number): AsyncGenerator<readonly StoredRecord[]> {
     const range = merkleRange(merkleRoot(partition), this.partitionCount);
     for (let startToken: Token | undefined = range.first; startToken !== undefined;) {
       const batch = await this.#readBatch({ first: startToken, last: range.last });
       const resolved = await Promise.all(
-        batch.records.map(async (record) => {
-          const [base, write] = [
-            await this.#resolveIntent(record),
-            batch.blindWrites.get(keyToString(record)),
-          ];
-          return base === undefined && write !== undefined && this.#isEvicted(write)
-            ? undefined
-            : applyLateWrite(base, write, this.#homes);
-        }),
+        batch.records
+          .filter((record) => !isLedgerKey(record))
+          .map(async (record) => {
+            const [base, write] = [
+              await this.#resolveIntent(record),
+              batch.blindWrites.get(keyToString(record)),
+            ];
+            return base === undefined && write !== undefined && this.#isEvicted(write)
+              ? undefined
+              : applyLateWrite(base, write, this.#homes);
+          }),
       );
       // A plain write under a key group's name changes only the key of that name, so yield the write in addition to the group's record.
       yield resolved
@@ -141,22 +143,29 @@ export class BackupRecords implements AsyncDisposable {
 
   /**
    * Resolves a write intent to its after image if its transaction committed, and to its before image otherwise. Other records are returned
-   * unchanged. Returns undefined if the chosen image does not exist, or if the record is a ledger.
+   * unchanged. Returns undefined if the chosen image does not exist.
    */
   async #resolveIntent(record: StoredRecord): Promise<StoredRecord | undefined> {
-    if (isLedgerKey(record)) return undefined;
     if (!record.isIntent) return record;
     const { ledger, before, after } = decodeIntent(record);
-    const ledgerRecords = await Promise.all(
-      this.#stores.map(async (store) => await store.get(ledger, store.partitioner.tokenOf(ledger))),
-    );
+    const [ledgerRecords, markers] = [
+      await this.#getAll(ledger),
+      await this.#getAll(commitMarkerKey(record)),
+    ];
     const transactions = ledgerRecords.flatMap((entry) =>
-      entry?.tombstone === false ? decodeLedger(entry.version.value) : [],
+      entry.tombstone ? [] : decodeLedger(entry.version.value),
     );
     const isCommitted = transactions.some(
       (transaction) => transaction.isCommitted && compareDots(transaction.dot, record) === 0,
     );
-    return isCommitted ? after : before;
+    return isCommitted || markers.length > 0 ? after : before;
+  }
+
+  /** The records of a key in the stores that have one. */
+  async #getAll(key: Uint8Array): Promise<readonly StoredRecord[]> {
+    const token = this.#partitioner.tokenOf(key);
+    const records = await Promise.all(this.#stores.map(async (store) => await store.get(key, token)));
+    return records.filter((record) => record !== undefined);
   }
 
   /**
@@ -244,11 +253,8 @@ export class BackupRecords implements AsyncDisposable {
 
   /** Whether a key was written or deleted after it joined `group`. `ungroupedRecord` is the key's own record, from before it joined. */
   async isSupersededInGroup(group: Uint8Array, ungroupedRecord: StoredRecord): Promise<boolean> {
-    const groupRecords = await Promise.all(
-      this.#stores.map(async (store) => await store.get(group, store.partitioner.tokenOf(group))),
-    );
-    const newest = groupRecords
-      .flatMap((entry) => (entry?.isConsensus === true ? entry : []))
+    const newest = (await this.#getAll(group))
+      .filter(({ isConsensus }) => isConsensus)
       .toSorted(compareDots)
       .at(-1);
     const record = newest && (await this.#resolveIntent(newest));

@@ -1,5 +1,8 @@
 /** Dispatches an operator's requests to the node's components, and owns the scrub loop. */
 
+import { databasePrefixLength } from '../../core/groups/named-groups.ts';
+import { importedAgeMsMax } from '../../core/record/imported-dot.ts';
+import { startsWith, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { NodeId } from '../../core/config.ts';
 import type { ScrubReport, Store } from '../../storage/store.ts';
 import type { AntiEntropy } from '../repair/anti-entropy.ts';
@@ -7,7 +10,7 @@ import type { RepairReport } from '../repair/anti-entropy-status.ts';
 import type { MasterApi } from '../master/master-tracker.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { KeyTrace, KeyTracer } from './key-trace.ts';
-import type { OperatorApi } from '../node-api.ts';
+import type { OperatorApi, PastRequest } from '../node-api.ts';
 import type { CoordinatedBackup } from '../backup/write-pause.ts';
 import { SafeToStopCheck, type SafeToStopOptions, type SafeToStopStatus } from './safe-to-stop.ts';
 import type { DirectCommits } from '../transactions/direct/direct-commits.ts';
@@ -95,6 +98,18 @@ export class NodeOperator implements OperatorApi, CoordinatedBackup {
 
   backup(...args: Parameters<Store['backup']>): Promise<void> {
     return this.#options.directCommits.runPaused(() => this.#options.store.backup(...args));
+  }
+
+  async copyPast(path: string, { asOfMs, prefixes }: PastRequest): Promise<void> {
+    const { store, directCommits, epochState } = this.#options;
+    const { config, groupKeys } = epochState().nodeContext;
+    // The recovery of a commit in doubt may yet abort it.
+    await directCommits.runPaused(() => Promise.resolve());
+    // A key group holds keys of all databases.
+    const selects = (key: KeyBytes): boolean =>
+      prefixes.some((prefix) => startsWith(key, prefix) && databasePrefixLength(key) <= prefix.length) ||
+      groupKeys.isGroupRecordKey(key);
+    await store.copyPast(path, { asOfMs, selects, importedAgeMsMax: importedAgeMsMax(config.timing) });
   }
 
   async pauseWrites(durationMsMax: number): Promise<() => boolean> {

@@ -12,6 +12,8 @@ export interface ListTransaction {
   readonly id: number;
   /** The keys to which it appends its id. */
   readonly writes: readonly string[];
+  /** The number of keys that it reads or writes. */
+  readonly keyCount?: number;
   readonly startMicros: number;
   /** Undefined if it has not been acknowledged. */
   readonly endMicros?: number | undefined;

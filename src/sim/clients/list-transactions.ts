@@ -1,5 +1,7 @@
 /** Clients whose transactions read a few lists, and append their own id to some of them (checkers/lists-are-serializable.ts). */
 
+import type { BackupRecords } from '../../node/backup/backup-records.ts';
+import { listRecords } from '../sim-backup.ts';
 import { BTree, noPages } from '../../core/btree/btree.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { withPages } from '../../node/pages/tree-pages.ts';
@@ -17,7 +19,7 @@ export const listKeys = [...stringKeys, ...treeKeys];
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-type Recorded = ListOperation & Pick<ListTransaction, 'writes'> & { reads?: Lists };
+type Recorded = ListOperation & Pick<ListTransaction, 'writes'> & { reads?: Lists; keyCount?: number };
 
 export class ListTransactions {
   readonly transactions: Recorded[] = [];
@@ -34,6 +36,7 @@ export class ListTransactions {
     { keys, writes }: { readonly keys: readonly string[]; readonly writes: readonly string[] },
   ): Promise<boolean> {
     const operation = this.#begin(route, writes);
+    operation.keyCount = keys.length;
     const outcome = await new AtomicClient(this.#run, random).update(operation, 'lists', (api, retry) =>
       api.updateKeys({
         ...toRequestKeys(keys),
@@ -94,6 +97,18 @@ export function readBackedUpLists(records: readonly StoredRecord[]): Lists {
       .map(({ key, version }) => [decoder.decode(key), version.value]),
   );
   return new Map(stringKeys.map((key) => [key, toList(values.get(key))]));
+}
+
+/** All lists in a copy for `restore --as-of`. A list whose pages are missing reads as -1. */
+export async function readPastLists(backup: BackupRecords): Promise<Lists> {
+  const lists = new Map<string, readonly number[]>(listKeys.map((key) => [key, []]));
+  for (const record of await listRecords(backup)) {
+    for await (const { key, version, pages } of record.tombstone ? [] : backup.listKeys(record)) {
+      const read = await withPages(pages, () => toList(version.value, pages?.trees));
+      lists.set(decoder.decode(key), read?.result ?? [-1]);
+    }
+  }
+  return lists;
 }
 
 function toRequestKeys([first = '', ...others]: readonly string[]): {

@@ -3,7 +3,8 @@
  * while, and observers read and update the same keys through any node, mostly one key at a time.
  *
  * Random faults seldom hit a commit in flight. So, besides the seed's faults, an ambush leaves a coordinator in doubt about a transaction that
- * only one peer has. Backups are taken meanwhile, and in a quarter of the runs a fourth node joins.
+ * only one peer has. Backups are taken meanwhile, and in a quarter of the runs a fourth node joins. At the end, the lists are read as
+ * of random instants of the run, as by `restore --as-of`.
  */
 
 import type { ClusterRecord } from '../../core/cluster/cluster-record.ts';
@@ -14,13 +15,20 @@ import {
   checkListsAreSerializable,
   type Lists,
 } from '../checkers/lists-are-serializable.ts';
-import { listKeys, ListTransactions, readBackedUpLists } from '../clients/list-transactions.ts';
+import { checkRecoveryIsPastState, type Recovery } from '../checkers/recoveries-are-past-states.ts';
+import {
+  listKeys,
+  ListTransactions,
+  readBackedUpLists,
+  readPastLists,
+} from '../clients/list-transactions.ts';
 import { SimClient } from '../clients/sim-client.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import { createPlannedCluster, createPlannedMember } from '../plans/planned-cluster.ts';
 import type { SwarmPlan } from '../plans/swarm-plan.ts';
 import { takeConsistentBackup } from '../sim-backup.ts';
 import type { SimNode } from '../sim-node.ts';
+import { ClockSamples, readPast } from '../sim-recovery.ts';
 import { atomicUpdates, buildReport } from './atomic-updates.ts';
 import { runWithFaults, startTimeoutMicros, type ClientScenarioContext } from './fault-phase.ts';
 import { awaitQuiescence } from './quiescence.ts';
@@ -37,6 +45,7 @@ const coveragePoints = [
   'direct.recovery-wait',
   'lists.backups',
   'lists.joins',
+  'lists.recoveries',
 ];
 
 /** Never full. Transactions on its key take two phases, and so leave intents among the direct commits of the same node. */
@@ -44,6 +53,8 @@ const caches = [{ prefix: 'f', bytes: 1_000_000_000 }];
 const ambushCount = 6;
 const [writerCount, observerCount] = [2, 2];
 const pauseMicrosMax = 300_000;
+const recoveryCount = 12;
+const sampleMicros = 20_000;
 const joinTriesMax = 30;
 const finishTimeoutMicros = 120_000_000;
 
@@ -84,7 +95,7 @@ async function runScenario({ world, plan, openStore, history }: ScenarioRun): Pr
   const coordinators = new Map<string, SimNode>();
   const lists = new ListTransactions({ world, cluster, history, coordinators });
   const backups: Lists[] = [];
-  const joinsAt = random.below(4) === 0 ? ambushCount - 1 : undefined;
+  const joinsAt = random.below(4) === 0 && plan.nodes === 3 ? ambushCount - 1 : undefined;
   let isOver = false;
   const repeat = async (label: string, step: (stream: SimRandom) => Promise<unknown>): Promise<void> => {
     for (const stream = random.fork(label); !isOver; await world.sleep(stream.skewed(1, pauseMicrosMax)))
@@ -104,8 +115,17 @@ async function runScenario({ world, plan, openStore, history }: ScenarioRun): Pr
     }
     isOver = true;
   };
+  const clocks = new ClockSamples(context);
+  const instants = { any: [] as number[], inDoubt: [] as number[] };
+  const followClocks = async (): Promise<void> => {
+    for (; !isOver; await world.sleep(sampleMicros)) {
+      const isInDoubt = cluster.nodes.some(({ store }) => store?.commits.heldKeys.isEmpty !== true);
+      instants[isInDoubt ? 'inDoubt' : 'any'].push(Math.floor(clocks.take()));
+    }
+  };
   const faults = await runWithFaults(context, () =>
     Promise.all([
+      followClocks(),
       disturb(),
       ...Array.from({ length: writerCount }, (_, index) =>
         repeat(`writer ${index}`, (stream) => write(lists, stream)),
@@ -136,11 +156,32 @@ async function runScenario({ world, plan, openStore, history }: ScenarioRun): Pr
     if (!(await retryWithoutLoss(cluster, readKey))) errors.push(`the list ${key} could not be updated`);
   }
   const { transactions } = lists;
+  const recoveries = errors.length === 0 ? await recover(context, clocks, Object.values(instants)) : [];
   const violations = [
+    ...recoveries.flatMap((recovery) => checkRecoveryIsPastState(transactions, recovery, final)),
     ...(errors.length === 0 ? checkListsAreSerializable(transactions, final) : []),
     ...backups.flatMap((backup) => checkBackupIsWhole(transactions, backup)),
   ];
   return buildReport(transactions, { faults, errors, violations });
+}
+
+/** Reads the lists as of some instants of each kind, from all nodes or from all but one. */
+async function recover(
+  context: ClientScenarioContext,
+  clocks: ClockSamples,
+  instantsByKind: readonly (readonly number[])[],
+): Promise<readonly Recovery[]> {
+  const { world, cluster, random } = context;
+  const recoveries: Recovery[] = [];
+  for (let index = 0; index < recoveryCount; index++) {
+    const asOfMs = random.pick(random.pick(instantsByKind.filter(({ length }) => length > 0)));
+    const omitted = random.below(3) === 0 ? random.pick(cluster.nodes) : undefined;
+    const nodes = cluster.nodes.filter((node) => node !== omitted);
+    const lists = await readPast(context, { asOfMs, nodes }, readPastLists);
+    world.coverage.count(lists === undefined ? 'lists.recoveries-refused' : 'lists.recoveries');
+    if (lists !== undefined) recoveries.push({ lists, ...clocks.locate(asOfMs) });
+  }
+  return recoveries;
 }
 
 function pickKeys(random: SimRandom, count: number): readonly string[] {

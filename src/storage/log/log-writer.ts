@@ -33,6 +33,7 @@ import type { LogReserve } from './log-reserve.ts';
 import type { LogTail } from './log-tail.ts';
 import { Preallocator } from './preallocator.ts';
 import { Segment, type BatchLocation, type SegmentTable } from './segment.ts';
+import type { LogHistory } from '../history/log-history.ts';
 import type { SpareFiles } from './spare-files.ts';
 import { UnlinkDetector } from './unlink-detector.ts';
 
@@ -47,6 +48,7 @@ export interface LogWriterOptions {
   readonly preallocatedBytes?: number;
   readonly segments: SegmentTable;
   readonly spares: SpareFiles;
+  readonly history: Pick<LogHistory, 'end'>;
   readonly reserve: LogReserve;
   readonly tail: LogTail;
   /**
@@ -158,6 +160,8 @@ export class LogWriter {
       else this.#syncLater();
     } catch (error) {
       if (errorCodeOf(error) === 'DISK_SYNC_FAILED') throw error;
+      // The same batch overwrites whatever part of it has reached the file.
+      if (!isWritten && (await this.#giveUpHistory(error))) return await this.write(batch, freesSpace);
       const refusal = await this.#afterFailedWrite(segment, error, { isWritten });
       return await this.#writeWithReserve(batch, freesSpace, refusal);
     }
@@ -165,6 +169,11 @@ export class LogWriter {
     this.#sequence += batch.count;
     this.#options.tail.append(segment, offset, chunks);
     return { segment, offset };
+  }
+
+  /** Deletes the history if `error` means that the disk is full. Resolves to whether that has freed space. */
+  async #giveUpHistory(error: unknown): Promise<boolean> {
+    return errorCodeOf(error) === 'DISK_FULL' && (await this.#options.history.end().catch(() => false));
   }
 
   /** Retries a refused batch with space from the reserve. Rejects with `refusal` if the batch may not use the reserve. */
@@ -316,6 +325,7 @@ export class LogWriter {
       segment = new Segment({ ...header, isReused: reusedFile !== undefined, file, end: 0 });
       segments.add(segment);
     } catch (error) {
+      if (await this.#giveUpHistory(error)) return await this.#createSegment();
       throw this.#creationError(path, error);
     }
     this.#lastSegmentId = id;

@@ -32,6 +32,13 @@ export function segmentFileName(name: SegmentName): string {
   return segmentPath(name).slice(logDirectory.length + 1);
 }
 
+/** Whether compaction has made `output` from `input`, at once or in several steps. */
+export function isOutputOf(output: SegmentName, input: SegmentName): boolean {
+  return (
+    output.generation > input.generation && output.firstId <= input.firstId && input.lastId <= output.lastId
+  );
+}
+
 function formatId(id: number): string {
   return String(id).padStart(8, '0');
 }

@@ -59,15 +59,14 @@ export class SpareFiles {
   }
 
   /**
-   * Removes unreferenced segments permanently, or keeps their files as spares. Rejects with the disk's error.
+   * Removes the files of retired segments permanently, or keeps them as spares. Rejects with the disk's error.
    */
-  async recycle(segments: readonly Segment[]): Promise<void> {
+  async recycle(segments: readonly Pick<Segment, 'path' | 'end' | 'isBeingRead'>[]): Promise<void> {
     const { disk, bytesMin, countMax } = this.#options;
     const recycledPaths: string[] = [];
     for (const segment of segments) {
       const hasCapacity = this.#paths.length + recycledPaths.length < countMax && !this.#isDisabled;
       const shouldRecycle = hasCapacity && segment.end >= bytesMin && !segment.isBeingRead;
-      segment.retire();
       if (shouldRecycle && (await this.#renameToSpare(segment.path)))
         recycledPaths.push(segment.path + suffix);
       else await disk.remove(segment.path);

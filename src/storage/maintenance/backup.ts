@@ -50,10 +50,7 @@ export async function copyStore(options: BackupOptions): Promise<void> {
   // Capture the tombstone floors first. Later values might exceed the timestamps of records that the backup lacks.
   const floorBytes = options.floors.range.floorMaxMs > 0 ? options.floors.encode([], checksum) : undefined;
   const cuts = options.cutoffs.all;
-  await disk.makeDirectory(`${path}/${logDirectory}`);
-  await disk.makeDirectory(`${path}/${snapshotDirectory}`);
-  if (options.partitioner === 'redis-slots')
-    await writePartitionerMarker(disk, `${path}/${partitionerMarkerPath}`);
+  await beginCopy(options, cuts);
   const checkpointFile = checkpointPath(checkpointNumber);
   let capturedSegments = listSegments();
   let end = capturedSegments.at(-1)?.end ?? 0;
@@ -74,19 +71,28 @@ export async function copyStore(options: BackupOptions): Promise<void> {
     await copySegment(disk, lastSegment, { to: `${path}/${lastSegment.path}`, end, checksum });
   if (floorBytes !== undefined)
     await writeAtomically(disk, `${path}/${floorFileName}`, (file) => file.write([floorBytes], 0));
-  if (cuts.length > 0) {
-    await writeChecksummed(
-      disk,
-      { ...cacheFile, path: `${path}/${cacheFile.path}` },
-      JSON.stringify({ cuts, settings: { caches: [], setAtMs: 0 } }),
-    );
-  }
   await disk.syncDirectory(`${path}/${logDirectory}`);
   await disk.syncDirectory(`${path}/${snapshotDirectory}`);
   for (let folder = path; ; folder = parentPath(folder)) {
     await disk.syncDirectory(folder);
     if (folder === '') break;
   }
+}
+
+/** Creates the folders of a copy, and the small files without which its log would be misread. */
+export async function beginCopy(
+  { disk, path, partitioner }: Pick<BackupOptions, 'disk' | 'path' | 'partitioner'>,
+  cuts: CacheCutoffs['all'],
+): Promise<void> {
+  await disk.makeDirectory(`${path}/${logDirectory}`);
+  await disk.makeDirectory(`${path}/${snapshotDirectory}`);
+  if (partitioner === 'redis-slots') await writePartitionerMarker(disk, `${path}/${partitionerMarkerPath}`);
+  if (cuts.length === 0) return;
+  await writeChecksummed(
+    disk,
+    { ...cacheFile, path: `${path}/${cacheFile.path}` },
+    JSON.stringify({ cuts, settings: { caches: [], setAtMs: 0 } }),
+  );
 }
 
 async function checkTarget(disk: Disk, path: string): Promise<void> {

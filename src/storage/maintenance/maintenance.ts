@@ -20,7 +20,9 @@ import type { Clock } from '../../ports/clock.ts';
 import type { Disk } from '../../ports/disk.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { Random } from '../../ports/random.ts';
-import { copyStore } from './backup.ts';
+import type { LogHistory } from '../history/log-history.ts';
+import { copyPast, type PastQuery } from '../history/past-copy.ts';
+import { beginCopy, copyStore } from './backup.ts';
 import type { Checkpointer } from './checkpointer.ts';
 import {
   checkpointIntervalBytes,
@@ -57,6 +59,7 @@ export interface MaintenanceOptions {
   readonly siblingKeys: SiblingKeys;
   readonly homes: HomeRegions;
   readonly spares: SpareFiles;
+  readonly history: LogHistory;
   readonly reserve: LogReserve;
   readonly checkpointer: Checkpointer;
   readonly checkpointAfterBytes?: number;
@@ -96,6 +99,7 @@ export class Maintenance {
   /** The number of dead bytes that remained after the last maintenance pass. */
   #deadBytesLeft = 0;
   #isPassQueued = false;
+  #isHistoryUpdateQueued = false;
   /** Whether a segment has been sealed since the last batch was appended. */
   #hasNewSealedSegment = false;
   #compactionCount = 0;
@@ -149,6 +153,17 @@ export class Maintenance {
     if (newDeadBytes >= Math.max(segmentBytesMax, compactionDeadBytesMin)) this.#queuePass();
   }
 
+  /** Applies the history's policy and limits. Call this method about once a second. */
+  checkHistory(): void {
+    const { history } = this.#options;
+    if (this.#isHistoryUpdateQueued || !history.needsUpdate) return;
+    this.#isHistoryUpdateQueued = true;
+    this.#enqueue(async () => {
+      await this.#tryTask('updating the history', () => history.update());
+      this.#isHistoryUpdateQueued = false;
+    }).catch(() => undefined);
+  }
+
   get #deadBytes(): number {
     return this.#options.index.segments
       .inOrder()
@@ -197,6 +212,28 @@ export class Maintenance {
     });
   }
 
+  /** See `Store.copyPast`. */
+  copyPast(path: string, query: PastQuery): Promise<void> {
+    return this.#enqueue(async () => {
+      const { disk, index, history } = this.#options;
+      const { partitioner } = index;
+      const listRetiredFiles = (): NonNullable<ReturnType<LogHistory['listFilesSince']>> => {
+        const files = history.listFilesSince(query.asOfMs);
+        if (files === undefined)
+          throw new StoreError('NOT_FOUND', 'its history does not reach back to that time');
+        return files;
+      };
+      await beginCopy({ disk, path, partitioner: partitioner.name }, index.cutoffs.all);
+      const segments = [...this.#replacedSegments, ...index.segments.inOrder()];
+      const logFiles = segments.map((segment) => ({ name: segment, path: segment.path, end: segment.end }));
+      const files = [...listRetiredFiles(), ...logFiles].filter(({ end }) => end > 0);
+      const { signal } = this.#abortController;
+      await copyPast({ ...this.#options, ...query, partitioner, path, files, signal });
+      // The node may have lost data meanwhile.
+      listRetiredFiles();
+    });
+  }
+
   /**
    * Calls `seal` to seal the last segment, then rewrites every segment that has dead entries. Segments are rewritten from oldest to newest.
    * This order also removes the entries that were needed only to supersede versions in older segments.
@@ -232,7 +269,8 @@ export class Maintenance {
   }
 
   async #reclaimAll(seal: () => Promise<void>): Promise<void> {
-    const { index, reserve, segmentBytesMax } = this.#options;
+    const { index, reserve, history, segmentBytesMax } = this.#options;
+    await history.end();
     await this.#deleteReplacedFiles();
     if (this.expiryEstimator.tryStartScan()) await this.#scanExpiredBytes();
     const lastSegment = index.segments.inOrder().at(-1);
@@ -261,6 +299,7 @@ export class Maintenance {
   }
 
   async #compactAll(seal: () => Promise<void>): Promise<void> {
+    await this.#options.history.end();
     await seal();
     await this.#deleteReplacedFiles();
     await this.#scanExpiredBytes();
@@ -387,7 +426,7 @@ export class Maintenance {
   }
 
   async #recycleReplacedFiles(): Promise<void> {
-    await this.#options.spares.recycle(this.#replacedSegments);
+    await this.#options.history.retire(this.#replacedSegments);
     this.#replacedSegments = [];
     // Advance `cleanSequence` only now. Until this point, a crash could have brought back the replaced files and their superseded entries.
     for (const [segment, { cleanSequence }] of this.#pendingOutputs) segment.cleanSequence = cleanSequence;
@@ -428,8 +467,9 @@ export class Maintenance {
    * last checkpoint may be given up too. Returns false if nothing is left to remove.
    */
   async #deleteExpendableFiles({ freesSpace }: { readonly freesSpace: boolean }): Promise<boolean> {
-    const { spares, checkpointer, reserve } = this.#options;
+    const { spares, history, checkpointer, reserve } = this.#options;
     if (
+      (await history.end()) ||
       (await spares.removeAll()) ||
       (await checkpointer.retainNewest(1)) ||
       (await this.#deleteReplacedAndCheckpoints())

@@ -27,7 +27,14 @@ import { openSegment, replayLog, type OpenedSegment } from './log-replay.ts';
 import type { Quarantine } from './quarantine.ts';
 import { planWithCheckpoint, planWithoutCheckpoint, type RecoveryPlan } from './recovery-plan.ts';
 import { firstGeneration } from '../log/segment-format.ts';
-import { logDirectory, parseSegmentName, segmentPath, type SegmentName } from '../log/segment-name.ts';
+import { removeHistoryState } from '../history/history-state.ts';
+import {
+  isOutputOf,
+  logDirectory,
+  parseSegmentName,
+  segmentPath,
+  type SegmentName,
+} from '../log/segment-name.ts';
 import { SegmentTable, type Segment } from '../log/segment.ts';
 import { storageLimits } from '../storage-limits.ts';
 
@@ -251,6 +258,9 @@ class Recovery {
       lastFile === undefined
         ? undefined
         : await this.#finishLastSegment(lastFile, index.segments, checkpoint?.position ?? startOfLog);
+    // These files should have joined the history, which would have a gap without them.
+    if (plan.remove.some((name) => plan.keep.some((kept) => isOutputOf(kept, name))))
+      await removeHistoryState(disk);
     for (const name of plan.remove) await disk.remove(segmentPath(name));
     await disk.syncDirectory(logDirectory);
     if (checkpoint?.hasDataLoss === true) await quarantine.tryRecordLoss('damaged');

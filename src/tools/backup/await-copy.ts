@@ -18,15 +18,23 @@ export interface AwaitCopyOptions {
   readonly isCoordinated: boolean;
   /** Whether another request has already timed out on the node. */
   readonly isKnownSilent: () => boolean;
+  readonly isInterrupted?: (() => boolean) | undefined;
   readonly silenceTimeoutMs?: number | undefined;
 }
 
 /** Resolves to the report of the finished copy. Throws `CopyFailure` if the copy fails or the node falls silent. */
 export async function awaitCopy(
   node: InspectedNode,
-  { jobNumber, isCoordinated, isKnownSilent, silenceTimeoutMs = silenceTimeoutMsDefault }: AwaitCopyOptions,
+  {
+    jobNumber,
+    isCoordinated,
+    isKnownSilent,
+    isInterrupted,
+    silenceTimeoutMs = silenceTimeoutMsDefault,
+  }: AwaitCopyOptions,
 ): Promise<JobReport<'backup'>> {
   for (let deadlineMs = performance.now() + silenceTimeoutMs; ; await sleep(pollMs)) {
+    if (isInterrupted?.() === true) throw new CopyFailure('Interrupted.', []);
     const outcome = await tryCallRoute(node.address, 'GET /debug/backup');
     const isOverdue = isKnownSilent() || performance.now() >= deadlineMs;
     if (outcome.kind === 'unanswered' && !isOverdue) continue;

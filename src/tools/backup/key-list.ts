@@ -49,6 +49,10 @@ export class KeyList {
     return this.#entries.has(toPropertyName(key));
   }
 
+  get(key: Uint8Array): KeyListEntry | undefined {
+    return this.#entries.get(toPropertyName(key));
+  }
+
   /** Removes and returns the key's entry. A backup can hold a migrating key twice, but the key must be written only once. */
   take(key: Uint8Array): KeyListEntry | undefined {
     const name = toPropertyName(key);

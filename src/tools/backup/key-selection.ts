@@ -9,6 +9,8 @@ interface Selector {
   readonly option: 'db' | 'prefix' | 'key';
   readonly text: string;
   readonly matches: (storedKey: Uint8Array) => boolean;
+  /** The keys that a `--key` can mean. */
+  readonly storedKeys?: readonly Uint8Array[];
 }
 
 export class KeySelection {
@@ -36,6 +38,11 @@ export class KeySelection {
         ? selectors
         : [...(scope.databases?.values() ?? [])].map(String).map(selectDatabase);
     this.#hasDatabaseOption = db.length > 0;
+  }
+
+  /** The stored keys that `keys` can mean. */
+  get storedKeys(): readonly Uint8Array[] {
+    return this.#selectors.flatMap(({ storedKeys = [] }) => storedKeys);
   }
 
   has(key: Uint8Array): boolean {
@@ -95,5 +102,10 @@ function selectKey(text: string, databaseScope: KeyScope): Selector {
     ...names,
     ...scopeDatabases.flatMap((database) => names.map((name) => toStoredKey(database, name))),
   ].filter((storedKey) => databaseScope.hasStoredKey(storedKey));
-  return { option: 'key', text, matches: (storedKey) => storedKeys.some((other) => other.equals(storedKey)) };
+  return {
+    option: 'key',
+    text,
+    storedKeys,
+    matches: (storedKey) => storedKeys.some((other) => other.equals(storedKey)),
+  };
 }

@@ -149,7 +149,8 @@ export async function mergeBackup(options: MergeBackupOptions): Promise<MergeBac
   }
 }
 
-async function writeContent(
+/** Writes one key of a backup. Throws `KeyRefusedError` if the cluster rejects it. */
+export async function writeContent(
   client: RetryingClient,
   content: KeyContent,
   { overwrite, isDelete }: { readonly overwrite: boolean; readonly isDelete: boolean },

@@ -1,12 +1,11 @@
 /** What a merge does to the keys of a cluster, or would do: a count and a few keys for each effect. */
 
-import { inflect, pluralize } from '../../core/text/pluralize.ts';
+import { inflect } from '../../core/text/pluralize.ts';
 import { escapeControls } from '../../core/text/quote-text.ts';
 import { toPropertyName } from '../../values/json-key.ts';
 import type { ImportOutcome } from '../version-writer.ts';
+import { addToTally, countKeys, createTally, withExamples, type KeyTally } from './key-tally.ts';
 import type { StoredState } from './stored-state.ts';
-
-const examplesMax = 5;
 
 /** Why a key of `--keys-from` is left. A key that a client has written or deleted needs no repair, unless the next export lists it again. */
 const leftReasons = {
@@ -32,11 +31,6 @@ interface LeftKey {
   readonly key: string;
   readonly reason: keyof typeof leftReasons;
   readonly suggestion: string | undefined;
-}
-
-interface KeyTally {
-  count: number;
-  readonly examples: string[];
 }
 
 /** Each key has one of the first four effects. The other tallies count some of those keys again. */
@@ -136,26 +130,7 @@ export class MergeReport {
   }
 }
 
-function createTally(): KeyTally {
-  return { count: 0, examples: [] };
-}
-
-function addToTally(tally: KeyTally, key: Uint8Array): void {
-  tally.count++;
-  if (tally.examples.length < examplesMax) tally.examples.push(toPropertyName(key));
-}
-
 function formatLeftKey({ key, reason, suggestion }: LeftKey): string {
   const hint = suggestion === undefined ? '' : `; did you mean ${JSON.stringify(suggestion)}?`;
   return escapeControls(`  ${JSON.stringify(key)}: ${leftReasons[reason].text}${hint}`);
-}
-
-function countKeys({ count }: KeyTally): string {
-  return pluralize(count, 'key');
-}
-
-function withExamples(text: string, { count, examples }: KeyTally): string {
-  if (count === 0) return text;
-  const names = examples.map((name) => escapeControls(JSON.stringify(name)));
-  return `${text}: ${names.join(', ')}${count > names.length ? ', …' : ''}`;
 }

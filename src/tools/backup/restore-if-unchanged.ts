@@ -67,7 +67,8 @@ export async function restoreIfUnchanged(
   return 'x-replicas-answered' in headers ? 'deleted' : 'expired';
 }
 
-async function readHeaders(client: RetryingClient, key: Uint8Array): Promise<HttpReply> {
+/** Throws `KeyRefusedError` if the key cannot be read. */
+export async function readHeaders(client: RetryingClient, key: Uint8Array): Promise<HttpReply> {
   // With a range, the node reports the original version, as it does to an export.
   const request = { path: keyPath(key), headers: { accept: acceptHeader, range: 'items=0-' } };
   const isAnswer = ({ status }: HttpReply): boolean => status <= 300 || status === 404;
@@ -79,7 +80,7 @@ async function readHeaders(client: RetryingClient, key: Uint8Array): Promise<Htt
 }
 
 /** A rewrite, as by a failed `SET NX` or a cache's renewal, keeps only the write time of a version id. */
-function hasVersion({ headers }: HttpReply, version: Dot): boolean {
+export function hasVersion({ headers }: HttpReply, version: Dot): boolean {
   const original = parseLatestEntityTag(String(headers['x-original-version'] ?? ''));
   if (original !== undefined) return compareWriteTimes(original, version) === 0;
   const dot = parseLatestEntityTag(headers.etag ?? '');

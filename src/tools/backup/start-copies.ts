@@ -8,12 +8,22 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { checkHealth, type InspectedNode } from '../../program/api-client/health-check.ts';
-import { callRouteOrUndefined, tryCallRoute } from '../../program/api-client/typed-request.ts';
+import {
+  callRouteOrUndefined,
+  tryCallRoute,
+  type RouteInput,
+} from '../../program/api-client/typed-request.ts';
 import { NodeBusy, toCopyFailure } from './copy-failure.ts';
 
 const pollMs = 500;
 /** A new copy replaces the node's report of the last one, so the other backup gets at least this long to read it. */
 const handoverMs = 1_000;
+
+/** See `POST /debug/backup`. */
+export interface PastCopyRequest {
+  readonly as_of_ms: number;
+  readonly prefixes: readonly string[];
+}
 
 export interface CopyJob {
   readonly node: InspectedNode;
@@ -23,15 +33,23 @@ export interface CopyJob {
 /** The result for each node that was asked. With `mayWait`, no other node is asked if the first is busy. */
 export async function startCopies(
   nodes: readonly InspectedNode[],
-  { isCoordinated, mayWait }: { readonly isCoordinated: boolean; readonly mayWait: boolean },
+  {
+    isCoordinated,
+    mayWait,
+    past,
+  }: {
+    readonly isCoordinated: boolean;
+    readonly mayWait: boolean;
+    readonly past?: PastCopyRequest | undefined;
+  },
 ): Promise<readonly PromiseSettledResult<CopyJob>[]> {
-  const query = isCoordinated ? { moment: 'common' } : {};
+  const input = { query: isCoordinated ? { moment: 'common' } : {}, body: past && { past } };
   const [first] = nodes.toSorted((left, right) => (left.name < right.name ? -1 : 1));
   if (first === undefined) return [];
-  const firstJob = startCopy(first, query);
+  const firstJob = startCopy(first, input);
   const [result] = await Promise.allSettled([firstJob]);
   if (mayWait && result.status === 'rejected' && result.reason instanceof NodeBusy) return [result];
-  return await Promise.allSettled(nodes.map((node) => (node === first ? firstJob : startCopy(node, query))));
+  return await Promise.allSettled(nodes.map((node) => (node === first ? firstJob : startCopy(node, input))));
 }
 
 /** Waits until none of the nodes is copying, or until `performance.now()` reaches the deadline. */
@@ -43,9 +61,9 @@ export async function waitForTurn(nodes: readonly InspectedNode[], deadlineMs: n
   await sleep(handoverMs * (1 + Math.random()));
 }
 
-async function startCopy(node: InspectedNode, query: Readonly<Record<string, string>>): Promise<CopyJob> {
+async function startCopy(node: InspectedNode, input: RouteInput): Promise<CopyJob> {
   for (let isRepeated = false; ; isRepeated = true) {
-    const outcome = await tryCallRoute(node.address, 'POST /debug/backup', { query });
+    const outcome = await tryCallRoute(node.address, 'POST /debug/backup', input);
     if (outcome.kind === 'ok') return { node, jobNumber: outcome.value.number };
     const mayBeBusy = outcome.kind === 'refused' && outcome.status === 503;
     if (mayBeBusy && (await isCopying(node))) throw new NodeBusy(node);

@@ -42,7 +42,7 @@ import {
   type CopyFault,
 } from './copy-failure.ts';
 import { removeInterruptedBackup } from './interrupted-backup.ts';
-import { startCopies, waitForTurn } from './start-copies.ts';
+import { startCopies, waitForTurn, type PastCopyRequest } from './start-copies.ts';
 import { RetryingClient } from '../retrying-client.ts';
 
 const removalTimeoutMs = 60_000;
@@ -68,6 +68,10 @@ export interface TakeBackupOptions {
   readonly silenceTimeoutMs?: number;
   /** Until when to wait for other backups, by `performance.now()`. By default, a busy node fails the backup. */
   readonly waitUntilMs?: number;
+  /** Copies only these keys, as they were at that time. The time then takes the place of the consistent cut. */
+  readonly past?: PastCopyRequest | undefined;
+  /** Ends the wait for the nodes' copies. */
+  readonly isInterrupted?: () => boolean;
   readonly onWait?: (reason: string) => void;
   readonly onNode: (node: NodeBackup, linkedCount: number) => void;
 }
@@ -134,11 +138,11 @@ async function withCopiesInTurn(
  */
 async function withCopies(
   nodes: readonly InspectedNode[],
-  { silenceTimeoutMs, mayWait }: TakeBackupOptions & { readonly mayWait: boolean },
+  { silenceTimeoutMs, mayWait, past, isInterrupted }: TakeBackupOptions & { readonly mayWait: boolean },
   use: (copies: readonly NodeCopy[]) => Promise<BackupResult>,
 ): Promise<BackupResult> {
-  const isCoordinated = nodes.length > 1;
-  const startResults = await startCopies(nodes, { isCoordinated, mayWait });
+  const isCoordinated = nodes.length > 1 && past === undefined;
+  const startResults = await startCopies(nodes, { isCoordinated, mayWait, past });
   const jobs = fulfilledValues(startResults);
   using coordinator = new ConsistentCutCoordinator(isCoordinated ? jobs.map(({ node }) => node) : []);
   let isAnyCopyFinished = false;
@@ -149,6 +153,7 @@ async function withCopies(
         jobNumber,
         isCoordinated,
         isKnownSilent,
+        isInterrupted,
         silenceTimeoutMs,
       }).finally(() => (isAnyCopyFinished = true));
       return { node, copy };

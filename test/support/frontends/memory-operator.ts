@@ -61,5 +61,6 @@ export function memoryOperator(node: NodeState): OperatorApi {
     },
     compact: async () => await node.work,
     backup: async () => await node.work,
+    copyPast: async () => await node.work,
   };
 }

@@ -141,7 +141,7 @@ export class LogStoreHarness {
 }
 
 /** Returns a view of `disk` rooted at `folder`. */
-function subdirectory(disk: Disk, folder: string): Disk {
+export function subdirectory(disk: Disk, folder: string): Disk {
   const full = (path: string): string => (path === '' ? folder : `${folder}/${path}`);
   return {
     lock: () => disk.lock(),

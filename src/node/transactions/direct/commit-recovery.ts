@@ -168,7 +168,12 @@ async function buildRewrite(
     const base = bases[index];
     if (base === undefined || base.isUnreadable === true) return undefined;
     const state = new KeyState(withLater(base, traced?.run.records[index]), nodeContext.clock.wallNow());
-    const { record } = state.encode(prepare, ballot, nodeContext, { lastDirectCommit: ballot });
+    // `restore --as-of` must know since when a key without any version has been absent (core/record/effective-time.ts).
+    const lastTransaction = state.prepareResult.newest === undefined ? transaction.ballot : undefined;
+    const { record } = state.encode(prepare, ballot, nodeContext, {
+      lastDirectCommit: ballot,
+      lastTransaction,
+    });
     // This node must be able to store the attempt even if its peers are gone.
     if (!(await nodeContext.replica.fetchPages(record, transaction.run.pages))) return undefined;
     versions.push(record);

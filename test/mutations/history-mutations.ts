@@ -1,0 +1,121 @@
+/** Lines that make `restore --as-of` exact, or make it refuse. */
+
+import type { Mutation } from './mutation.ts';
+
+const store = ['src/storage/history/log-history.test.ts'];
+const cluster = ['src/node/backup/past-reads.test.ts'];
+
+export const historyMutations: readonly Mutation[] = [
+  {
+    name: 'history-starts-after-given-up-file',
+    guarantee: 'a time is refused once a file that it needs is gone',
+    file: 'src/storage/history/log-history.ts',
+    find: 'startMs = Math.max(startMs, retiredMs);',
+    replace: ';',
+    tests: store,
+  },
+  {
+    name: 'history-has-all-its-files',
+    guarantee: 'a history that lacks a file ends',
+    file: 'src/storage/history/log-history.ts',
+    find: ' && neededFiles.length === state.fileCount',
+    replace: '',
+    tests: store,
+  },
+  {
+    name: 'recovery-ends-history-with-gap',
+    guarantee: 'a history ends if a crash has kept replaced files out of it',
+    file: 'src/storage/recovery/recovery.ts',
+    find: 'await removeHistoryState(disk);',
+    replace: ';',
+    tests: store,
+  },
+  {
+    name: 'rebuild-ends-history',
+    guarantee: 'a history spans no loss of data',
+    file: 'src/storage/log-store.ts',
+    find: 'await this.history.end();',
+    replace: ';',
+    tests: store,
+  },
+  {
+    name: 'history-yields-to-writes',
+    guarantee: 'the history never costs a write',
+    file: 'src/storage/log/log-writer.ts',
+    find: "return errorCodeOf(error) === 'DISK_FULL' && (await this.#options.history.end().catch(() => false));",
+    replace: 'return await Promise.resolve(error === undefined);',
+    tests: store,
+  },
+  {
+    name: 'compact-erases-history',
+    guarantee: 'a full compaction erases deleted data',
+    file: 'src/storage/maintenance/maintenance.ts',
+    find: 'await this.#options.history.end();',
+    replace: ';',
+    tests: store,
+  },
+  {
+    name: 'history-needs-level',
+    guarantee: 'no history exists while an earlier release can compact the log',
+    file: 'src/node/backup/history-policy.ts',
+    find: ' || placement.level < featureLevels.history',
+    replace: '',
+    tests: cluster,
+  },
+  {
+    name: 'history-follows-replica-count',
+    guarantee: 'a history spans no removal of a replica',
+    file: 'src/node/backup/history-policy.ts',
+    find: 'getReplicaSet(placement, 0).before.length',
+    replace: 'getReplicaSet.length',
+    tests: cluster,
+  },
+  {
+    name: 'past-hint-outlives-later-drop',
+    guarantee: 'a write that only hints had at a time is recovered',
+    file: 'src/storage/history/past-copy.ts',
+    find: "spaceName === '' || !this.#hasPassedTime ?",
+    replace: "spaceName === '' || this.#hasPassedTime || true ?",
+    tests: cluster,
+  },
+  {
+    name: 'past-import-is-refused',
+    guarantee: 'a time at which an import may or may not have happened is refused',
+    file: 'src/storage/history/past-copy.ts',
+    find: 'isBackdated(record) &&',
+    replace: 'isBackdated(record) && false &&',
+    tests: cluster,
+  },
+  {
+    name: 'past-intents-follow-commit',
+    guarantee: 'a recovery has every committed transaction whole',
+    file: 'src/node/backup/backup-records.ts',
+    find: ' || markers.length > 0',
+    replace: ' || markers.length < 0',
+    tests: cluster,
+  },
+  {
+    name: 'past-rewrite-supersedes-aborted',
+    guarantee: 'a recovery omits an aborted direct commit',
+    file: 'src/core/record/effective-time.ts',
+    find: 'if (isRewrite) return',
+    replace: 'if (isRewrite && false) return',
+    tests: cluster,
+  },
+  {
+    name: 'past-absence-supersedes-aborted',
+    guarantee: 'a recovery omits a key that an aborted direct commit created',
+    file: 'src/core/record/effective-time.ts',
+    find: 'if (isOwnAttempt &&',
+    replace: 'if (isOwnAttempt && false &&',
+    tests: cluster,
+  },
+  {
+    name: 'past-commit-must-be-chosen',
+    guarantee: 'a recovery omits a transaction whose commit record was never chosen',
+    file: 'src/storage/history/commit-evidence.ts',
+    find: "=== 'never')",
+    replace: '=== undefined)',
+    tests: ['src/storage/history/commit-evidence.test.ts'],
+  },
+];
