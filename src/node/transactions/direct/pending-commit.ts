@@ -90,8 +90,9 @@ export class PendingCommit {
           );
       };
       inFlightWrites.begin(attempt.ballot.wallMs);
-      // The commits that one fsync has logged share a socket write at the end of this tick, and then an fsync on each peer.
-      rpc.call(peers, { kind: 'commit', timeoutMs, entry: attempt.entry }, timeoutMs, onReply);
+      rpc.flushAfter(() =>
+        rpc.call(peers, { kind: 'commit', timeoutMs, entry: attempt.entry }, timeoutMs, onReply),
+      );
     });
   }
 
