@@ -29,16 +29,16 @@ both cas n1 stock/apples 1 0 | cas n3 stock/apples 1 0
 add n2 stock/apples 1
     1
 both add n1 stock/apples -1 least=0 | add n3 stock/apples -1 least=0
-    n1: refused: the result would be -1
-    n3: 0
+    n1: 0
+    n3: refused: the result would be -1
 get n2 stock/apples
     0
 
 # A client that needs several requests takes a lock first. The lock expires automatically, in case its holder dies.
 
 both lock n1 lock/apples ada | lock n3 lock/apples linus
-    n1: refused: linus holds the lock
-    n3: linus holds the lock
+    n1: ada holds the lock
+    n3: refused: ada holds the lock
 
 # With one owner left there is no majority, so atomic updates are refused.
 
