@@ -8,14 +8,20 @@ import { classifyGlobalDispatcher, getGlobalDispatcher } from './global-dispatch
 type ProxyEnvironment = Readonly<Record<string, string | undefined>>;
 
 /** Returns a function that gives the `dispatcher` option of `fetch`. That function throws a `TypeError` if a proxy keeps `ca` from applying. */
-export function createDispatcherChoice(ca: string): () => object | undefined {
+export function createDispatcherChoice(ca: string): (connectTimeoutMs: number) => object | undefined {
   const options = { allowH2: false, connect: { ca } };
-  const agent = new Agent(options);
+  // By their connect timeout, which doubles with each round of a call.
+  const agents = new Map<number, object>();
   const proxyCopies = new WeakMap<object, object>();
-  return () => {
+  return (connectTimeoutMs) => {
     const [kind, dispatcher] = [classifyGlobalDispatcher(), getGlobalDispatcher()];
     if (kind === 'mock') return undefined;
-    if (kind !== 'proxy' || dispatcher === undefined) return agent;
+    if (kind !== 'proxy' || dispatcher === undefined) {
+      const agent =
+        agents.get(connectTimeoutMs) ?? new Agent({ ...options, connectTimeout: connectTimeoutMs });
+      agents.set(connectTimeoutMs, agent);
+      return agent;
+    }
     const copy =
       proxyCopies.get(dispatcher) ??
       copyNodeProxy(dispatcher, { ...options, requestTls: { ca, allowH2: false } });
@@ -29,7 +35,7 @@ function copyNodeProxy({ constructor }: object, options: object): object {
   const settings = readProxySettings('node:https') ?? readProxySettings('node:http');
   if (settings === undefined || constructor.name !== 'EnvHttpProxyAgent') {
     const error = new TypeError(
-      "ca cannot apply to the proxy that is this program's global dispatcher, so leave ca out",
+      "ca cannot apply to this program's global dispatcher, which may be a proxy, so leave ca out",
     );
     throw Object.assign(error, { code: caBehindProxyCode });
   }

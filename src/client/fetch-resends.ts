@@ -1,14 +1,15 @@
 /**
- * Keeps the `fetch` of Bun and Deno from resending a write whose connection breaks. The write could apply twice. And if the node has died
- * meanwhile, `fetch` would report only the refused second connection, so the client would take the write for one that was never sent.
+ * Keeps `fetch` from resending a write whose connection breaks. The write could apply twice. And if the node has died meanwhile, `fetch`
+ * would report only the refused second connection, so the client would take the write for one that was never sent.
  *
- *   runtime          resends                                   remedy
- *   Deno             any request whose body is not a stream    a `Blob` as the body, which Deno streams
- *   Bun              `PUT` and `DELETE`, on a reused socket    `POST` with `?method=`
- *   Bun before 1.4   any request, on a reused socket           a new connection
+ *   runtime                     resends                                   remedy
+ *   Deno                        any request whose body is not a stream    a `Blob` as the body, which Deno streams
+ *   Bun                         `PUT` and `DELETE`, on a reused socket    `POST` with `?method=`
+ *   Bun before 1.4              any request, on a reused socket           a new connection
+ *   Node with undici's retries  a request without a body                  an empty body, which Node streams
  */
 
-import { isBun, isDeno, resendsPost } from './runtime.ts';
+import { isBun, isDeno, isNode, resendsPost } from './runtime.ts';
 import { createRedirectError, type StoreError } from './store-error.ts';
 
 interface Write {
@@ -26,6 +27,7 @@ export function toUnresentForm<Request extends Write>(request: Request): Request
 export function sendOnceOptions(method: string, body: string | Uint8Array | undefined): RequestInit {
   // Unlike a `ReadableStream`, a `Blob` has a length, and can follow a redirect.
   if (isDeno) return { body: new Blob(body === undefined ? [] : [body.slice()]) };
+  if (isNode) return body === undefined ? { body: new Uint8Array(0) } : {};
   return resendsPost || (isBun && method !== 'POST') ? { keepalive: false } : {};
 }
 

@@ -6,13 +6,14 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
-import { connect, type AddressInfo, type Server } from 'node:net';
+import { connect, createServer as createTcpServer, type AddressInfo, type Server } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
 const toPath = (name: string): string =>
   fileURLToPath(new URL(`../../test/fixtures/client-tls/${name}`, import.meta.url));
+const certificate = { cert: readFileSync(toPath('node.crt')), key: readFileSync(toPath('node.key')) };
 const stored = { etag: '"1-0-n1.a"', 'x-replicas-answered': '2' };
 const withCa = `ca: readFileSync(${JSON.stringify(toPath('ca.crt'))})`;
 
@@ -25,7 +26,6 @@ async function listen(t: TestContext, server: Server): Promise<number> {
 /** Runs `setUp`, and then one write to a node, beside a proxy that the environment names. Resolves to all that has happened. */
 async function write(t: TestContext, setUp: string, options: string, env: object = {}): Promise<string> {
   const events: string[] = [];
-  const certificate = { cert: readFileSync(toPath('node.crt')), key: readFileSync(toPath('node.key')) };
   const node = createTlsServer(certificate, (_, response) => {
     events.push('node');
     response.writeHead(204, stored).end();
@@ -105,4 +105,46 @@ test('an interceptor sees a write, and an agent that is no proxy does not keep c
   const traced = `new undici.Agent().compose((next) => (options, handler) => (console.log('traced'), next(options, handler)))`;
   assert.equal(await write(t, setDispatcher(traced), ''), 'node, traced, stored');
   assert.equal(await write(t, setDispatcher('new undici.Agent({ connections: 4 })'), withCa), 'node, stored');
+});
+
+test('an EnvHttpProxyAgent that has found no proxy does not keep ca from applying [slow]', async (t) => {
+  const setUp = setDispatcher('new undici.EnvHttpProxyAgent()');
+  assert.equal(await write(t, setUp, withCa, { HTTPS_PROXY: '' }), 'node, stored');
+  assert.match(await write(t, setUp, withCa), /^not-applied: .*ca cannot apply/);
+});
+
+test("a dispatcher's retries never resend a write [slow]", async (t) => {
+  const methods: unknown[] = [];
+  const breaking = createServer((request) => {
+    methods.push(request.method);
+    request.resume().on('end', () => request.socket.destroy());
+  });
+  const writes = `
+    const broken = connect('http://127.0.0.1:${await listen(t, breaking)}', { routeToReplicas: false });
+    for (const send of [() => broken.put('k', 'v'), () => broken.put('k', ''), () => broken.delete('k')])
+      await send().catch((error) => console.log(error.outcome))`;
+  for (const retrying of [
+    'new undici.RetryAgent(new undici.Agent(), { minTimeout: 1 })',
+    'new undici.Agent().compose(undici.interceptors.retry({ minTimeout: 1 }))',
+  ]) {
+    const events = await write(t, `${setDispatcher(retrying)}; ${writes}`, '');
+    assert.equal(events, 'node, unknown, unknown, unknown, stored');
+    assert.deepEqual(methods.splice(0), ['PUT', 'PUT', 'DELETE']);
+  }
+});
+
+test("with ca, a write through a program's fetch is sent again if its handshake stalls [slow]", async (t) => {
+  let isFirst = true;
+  const node = createTlsServer(certificate, (_, response) => response.writeHead(204, stored).end());
+  const stalling = createTcpServer((socket) => {
+    if (isFirst) socket.resume();
+    else node.emit('connection', socket);
+    isFirst = false;
+  });
+  const setUp = `
+    const original = fetch;
+    globalThis.fetch = (...request) => original(...request);
+    const options = { routeToReplicas: false, timeoutMs: 9_000, ${withCa} };
+    await connect('https://127.0.0.1:${await listen(t, stalling)}', options).put('k', 'v')`;
+  assert.equal(await write(t, setUp, withCa), 'node, stored');
 });

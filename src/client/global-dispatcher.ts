@@ -30,6 +30,10 @@ function classify(dispatcher: object): DispatcherKind {
     const symbol = Object.getOwnPropertySymbols(dispatcher).find(({ description }) => description === name);
     return symbol && Reflect.get(dispatcher, symbol);
   };
+  // An `EnvHttpProxyAgent` that has found no proxy sends everything through one `Agent`.
+  const noProxyAgent = readField('no proxy agent') as object | undefined;
+  if (noProxyAgent !== undefined && noProxyAgent === readField('https proxy agent'))
+    return classify(noProxyAgent) === 'proxy' ? 'proxy' : 'direct';
   const options = (readField('options') ?? {}) as Readonly<Record<string, unknown>>;
   // undici's own factory chooses by the option `connections`. Another factory, or a `connect` function, may open a tunnel.
   if (!String(readField('factory')).includes('.connections') || typeof options['connect'] === 'function')

@@ -11,7 +11,7 @@ export interface HttpRequest extends Pick<RequestInit, 'body'> {
   readonly method: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly signal: AbortSignal;
-  /** How long the request may wait for its connection. `fetch` has no such option. */
+  /** How long the request may wait for its connection. `fetch` has no such option, so there it applies only with `ca`. */
   readonly connectTimeoutMs?: number;
 }
 
@@ -35,7 +35,7 @@ export type HttpTransport = (
 interface NodeTransports {
   readonly createDirect: (ca: string | undefined) => HttpTransport;
   /** Resolves to the `dispatcher` option with which `fetch` trusts `ca`. */
-  readonly chooseDispatcher: (ca: string) => Promise<object | undefined>;
+  readonly chooseDispatcher: (ca: string, connectTimeoutMs: number) => Promise<object | undefined>;
 }
 
 let nodeTransports: NodeTransports | undefined;
@@ -65,7 +65,7 @@ function createCaFetch(ca: string): HttpTransport {
   }
   const { chooseDispatcher } = nodeTransports;
   return async (url, request) => {
-    const nodeOptions: object = { dispatcher: await chooseDispatcher(ca) };
+    const nodeOptions: object = { dispatcher: await chooseDispatcher(ca, request.connectTimeoutMs ?? 0) };
     return await fetch(url, { ...request, ...nodeOptions });
   };
 }

@@ -6,7 +6,7 @@ export * from './client.ts';
 
 /** By CA. Clients that trust the same CAs share their connections. */
 const transports = new Map<string | undefined, HttpTransport>();
-const dispatcherChoices = new Map<string, () => object | undefined>();
+const dispatcherChoices = new Map<string, (connectTimeoutMs: number) => object | undefined>();
 
 // The first request loads undici, so that other runtimes never evaluate it.
 async function load(ca: string | undefined): Promise<HttpTransport> {
@@ -16,11 +16,11 @@ async function load(ca: string | undefined): Promise<HttpTransport> {
   return transport;
 }
 
-async function chooseDispatcher(ca: string): Promise<object | undefined> {
+async function chooseDispatcher(ca: string, connectTimeoutMs: number): Promise<object | undefined> {
   const { createDispatcherChoice } = await import('./ca-dispatcher.ts');
   const choose = dispatcherChoices.get(ca) ?? createDispatcherChoice(ca);
   dispatcherChoices.set(ca, choose);
-  return choose();
+  return choose(connectTimeoutMs);
 }
 
 setNodeTransports({

@@ -316,6 +316,14 @@ export const clientMutations: readonly Mutation[] = [
     tests: ['src/client/global-dispatcher.test.ts'],
   },
   {
+    name: 'delete-is-not-retried-by-a-dispatcher',
+    guarantee: "a program's retrying dispatcher never resends a write",
+    file: 'src/client/fetch-resends.ts',
+    find: '{ body: new Uint8Array(0) }',
+    replace: '{}',
+    tests: ['src/client/global-dispatcher.test.ts'],
+  },
+  {
     name: 'ca-is-of-one-client',
     guarantee: 'a client does not use connections that were verified against the CA of another',
     file: 'src/client/node-entry.ts',
