@@ -3,6 +3,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { CommandsPage } from '../src/api/console-schemas.ts';
+import { askToConfirm } from './confirmation.ts';
 import { quote } from './escapes.ts';
 import { loadItem, storeItem } from './session.ts';
 import { parseArgs } from './parse-args.ts';
@@ -40,7 +41,7 @@ export function CommandLine({ node }: { readonly node: string }): JSX.Element {
     const command = text.trim();
     if (command === '') return;
     const isFlush = isFlushCommand(command);
-    if (isFlush && !confirm('Delete all keys in the cluster?')) return;
+    if (isFlush && !(await askToConfirm('Delete all keys in the cluster?'))) return;
     setText('');
     setHistoryOffset(0);
     const nextHistory = [command, ...history.filter((other) => other !== command)].slice(0, historyMax);

@@ -74,7 +74,10 @@ function Console(): JSX.Element {
     setPane('value');
     history.replaceState(null, '', name === '' ? location.pathname : `#key=${percentEncode(name)}`);
   };
-  const select = (name: string): void => open(name === selected || mayDropDrafts() ? name : selected);
+  const select = (name: string): void => {
+    if (name === selected) open(name);
+    else void mayDropDrafts().then((mayDrop) => open(mayDrop ? name : selected));
+  };
   useWindowEvents(select);
   const openPane = (next: Pane): void => {
     isPristine.current = false;

@@ -1,6 +1,7 @@
 /** Counts the unsaved drafts on the page, so that nothing drops one without asking. */
 
 import { useLayoutEffect } from 'preact/hooks';
+import { askToConfirm } from './confirmation.ts';
 import { PageState } from './page-state.ts';
 
 export const draftCount = new PageState(0);
@@ -20,6 +21,6 @@ export function useDraft(isChanged: boolean): void {
 }
 
 /** Whether the editor may be closed: it has no draft, or the user gives the draft up. */
-export function mayDropDrafts(): boolean {
-  return draftCount.value === 0 || confirm('Leave without saving?');
+export async function mayDropDrafts(): Promise<boolean> {
+  return draftCount.value === 0 || (await askToConfirm('Leave without saving?'));
 }

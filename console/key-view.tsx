@@ -4,6 +4,7 @@ import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { KeyInfoPage } from '../src/api/console-schemas.ts';
 import { ActionButton } from './action-button.tsx';
+import { askToConfirm } from './confirmation.ts';
 import { draftCount, mayDropDrafts } from './drafts.ts';
 import type { EditorProps, ValueMetadata } from './editor.ts';
 import { formatName } from './escapes.ts';
@@ -105,8 +106,8 @@ function useEditor(state: KeyState | undefined): {
   }
   const { editor, existed } = shown.current;
   const isSameEditor = (other: string): boolean => other === editor || [other, editor].every(isString);
-  const chooseNewType = (type: string): void => {
-    if (isSameEditor(type) || mayDropDrafts()) shown.current.editor = type;
+  const chooseNewType = async (type: string): Promise<void> => {
+    if (isSameEditor(type) || (await mayDropDrafts())) shown.current.editor = type;
     redraw({});
   };
   let change = '';
@@ -115,7 +116,7 @@ function useEditor(state: KeyState | undefined): {
   return {
     editor,
     notice: change && `This key ${change}. Your unsaved changes are still below.`,
-    chooseNewType,
+    chooseNewType: (type) => void chooseNewType(type),
   };
 }
 
@@ -167,8 +168,8 @@ async function deleteKey(name: string, onDeleted: () => void): Promise<string | 
   for (const queue of await filterQueues(prefixes))
     if ((await findJob(queue, name.slice(queue.length + 1))) !== undefined)
       return `This key is a job, which BullMQ would go on counting. Open ${queue}, and remove the job there.`;
-  if (!confirm(`Delete ${formatName(name)}${draftCount.value > 0 ? ', and your unsaved changes' : ''}?`))
-    return;
+  const drafts = draftCount.value > 0 ? ', and your unsaved changes' : '';
+  if (!(await askToConfirm(`Delete ${formatName(name)}${drafts}?`))) return;
   await run('DEL', name);
   onDeleted();
 }

@@ -71,11 +71,11 @@ export function Login({ isRequired, message }: NonNullable<Session['login']>): J
 export function UserMenu({ user }: { readonly user: UserPage | undefined }): JSX.Element | null {
   if (typeof user?.name !== 'string') return null;
   const { authorization } = session.value;
-  const openLogin = (): void => {
-    if (mayDropDrafts()) session.value = { authorization, login: { isRequired: false, message: '' } };
+  const openLogin = async (): Promise<void> => {
+    if (await mayDropDrafts()) session.value = { authorization, login: { isRequired: false, message: '' } };
   };
-  const logOut = (): void => {
-    if (!mayDropDrafts()) return;
+  const logOut = async (): Promise<void> => {
+    if (!(await mayDropDrafts())) return;
     // The name of the open key is the user's data too.
     history.replaceState(null, '', location.pathname);
     startSession({ authorization: undefined });
@@ -85,11 +85,11 @@ export function UserMenu({ user }: { readonly user: UserPage | undefined }): JSX
       <span class="person faint">
         {user.name}, {user.admin ? 'admin' : user.writes ? 'read-write' : 'read-only'}
       </span>
-      <button type="button" class="plain" onClick={openLogin}>
+      <button type="button" class="plain" onClick={() => void openLogin()}>
         {authorization === undefined ? 'Log in' : 'Change user'}
       </button>
       {authorization !== undefined && (
-        <button type="button" class="plain" onClick={logOut}>
+        <button type="button" class="plain" onClick={() => void logOut()}>
           Log out
         </button>
       )}

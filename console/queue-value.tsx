@@ -5,6 +5,7 @@ import { useState } from 'preact/hooks';
 import { formatDuration } from '../src/core/text/format-duration.ts';
 import { pluralize } from '../src/core/text/pluralize.ts';
 import { ActionButton } from './action-button.tsx';
+import { askToConfirm } from './confirmation.ts';
 import { prettyJson } from './json-text.ts';
 import { usePolling } from './use-polling.ts';
 import { Outcome } from './save-bar.tsx';
@@ -171,7 +172,7 @@ async function retry(queue: string, jobs: readonly Job[]): Promise<string> {
 
 async function remove(queue: string, { id, hasParent }: Job): Promise<string> {
   const warning = hasParent ? ' Its parent no longer waits for it.' : '';
-  if (!confirm(`Remove job ${id}, and its children if it has any?${warning}`)) return '';
+  if (!(await askToConfirm(`Remove job ${id}, and its children if it has any?${warning}`))) return '';
   return (await removeJob(queue, id)) ? `Job ${id} removed.` : `Job ${id} was gone already.`;
 }
 

@@ -3,6 +3,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { ActionButton } from './action-button.tsx';
+import { askToConfirm } from './confirmation.ts';
 import type { EditorProps } from './editor.ts';
 import { useEscapedField } from './escaped-text.ts';
 import { escapeValue } from './escapes.ts';
@@ -71,7 +72,7 @@ export function Siblings({ name, version, canWrite, onSaved }: EditorProps): JSX
     return true;
   };
   const keepOnly = async (sibling: Sibling): Promise<string> => {
-    if (draft !== undefined && !confirm('Drop your merged value?')) return '';
+    if (draft !== undefined && !(await askToConfirm('Drop your merged value?'))) return '';
     await save(siblingToBytes(sibling), sibling);
     return savedText;
   };

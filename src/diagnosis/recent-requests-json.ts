@@ -14,7 +14,7 @@ import {
   type RecordedRequest,
 } from '../serving/recent/recent-requests.ts';
 import type { RequestHistory } from '../serving/recent/request-history.ts';
-import { encodeBase64, toKeyFields, tryDecodeUtf8 } from '../values/json-key.ts';
+import { toKeyFields, tryDecodeUtf8 } from '../values/json-key.ts';
 import type { RequestsPage } from '../api/console-schemas.ts';
 import { escapeControls } from '../core/text/quote-text.ts';
 
@@ -99,8 +99,15 @@ function formatOutcome(failure: Failure | undefined): string {
 
 /** Formats an argument as a user would type it. */
 function formatArg(arg: Uint8Array): string {
-  const text = tryDecodeUtf8(arg) ?? `base64:${encodeBase64(arg)}`;
+  const text = tryDecodeUtf8(arg);
+  if (text === undefined) return `"${Array.from(arg, escapeByte).join('')}"`;
   return text === '' || /[\s"]/.test(text) ? JSON.stringify(text) : text;
+}
+
+/** A byte between double quotes, in the console's command line or in `redis-cli`. */
+function escapeByte(byte: number): string {
+  if (byte < 0x20 || byte > 0x7e) return `\\x${byte.toString(16).padStart(2, '0')}`;
+  return String.fromCharCode(byte).replace(/["\\]/, String.raw`\$&`);
 }
 
 /** Merges the recent requests of several nodes. */

@@ -33,7 +33,7 @@ test('slow requests are grouped by their command and their prefix, without ids',
   ];
   const groups = groupSlowRequests([
     ...keys.map((key, index) => slow(`${index % 2 === 0 ? 'get' : 'GET'} ${key}`, { key })),
-    slow('GET base64:/w==', { key_base64: 'gA==' }),
+    slow(String.raw`GET "\x80"`, { key_base64: 'gA==' }),
     slow('GET /keys?limit=5'),
     slow('KEYS *'),
   ]);

@@ -84,6 +84,43 @@ describe('input in the console', { skip: withoutBrowser() }, () => {
     assert.equal(await redis.hget('bull:held:meta', 'paused'), null);
   });
 
+  test('a held key never meets the question that it has raised', async () => {
+    const { keyboard } = user.page;
+    user.isAgreeing = false;
+    const hold = async (target: Locator, question: string): Promise<void> => {
+      await target.focus();
+      // The page repeats the key itself, so that a slow machine leaves no gap between the repetitions.
+      await user.page.evaluate(`{
+        const repeat = () => dispatchEvent(new KeyboardEvent('keydown', { key: 'Enter', repeat: true }));
+        const timer = setInterval(repeat, 30);
+        addEventListener('keyup', () => clearInterval(timer), { once: true });
+      }`);
+      await keyboard.down('Enter');
+      await user.page.waitForTimeout(1_000);
+      assert.deepEqual(user.questions, []);
+      await Promise.all([user.page.waitForEvent('dialog'), keyboard.up('Enter')]);
+      assert.deepEqual(user.questions.splice(0), [question]);
+      await user.pause();
+    };
+    await edit('asked');
+    await hold(user.page.locator('#delete'), 'Delete asked, and your unsaved changes?');
+    await user.page.locator('#key').fill('other');
+    await hold(user.page.locator('#key'), 'Leave without saving?');
+    await user.page.locator('#tab-commands').click();
+    await user.page.locator('#command').fill('FLUSHALL');
+    await hold(user.page.locator('#command'), 'Delete all keys in the cluster?');
+    assert.equal(await text().inputValue(), 'mine');
+  });
+
+  test('a slow request shows binary data as the command line takes it', async (t) => {
+    await redis.config('SET', 'slowlog-log-slower-than', 0);
+    t.after(() => redis.config('SET', 'slowlog-log-slower-than', 100_000));
+    await redis.get(Buffer.from('a"\0\xfe', 'latin1'));
+    await user.page.locator('#tab-slow').click();
+    await user.page.locator('#panel .pattern button', { hasText: 'GET *' }).click();
+    await user.says('#panel', String.raw`"a\"\x00\xfe"`);
+  });
+
   test('text that looks like an encoding is stored as typed, in a key, a cell and an entry', async () => {
     const [laravel, escaped] = ['base64:aGVsbG8=', String.raw`\xfe`];
     await user.open(laravel);
