@@ -28,6 +28,22 @@ export const membersMutations: readonly Mutation[] = [
     tests: ['src/node/members/members.test.ts'],
   },
   {
+    name: 'older-disk-takes-a-new-generation',
+    guarantee: 'an older copy of a disk does not end the wait for a removed member under a new generation',
+    file: 'src/node/members/awaited-disk.ts',
+    find: 'isNewGeneration && ',
+    replace: 'false && ',
+    tests: ['src/node/members/members.test.ts'],
+  },
+  {
+    name: 'removed-member-ends-the-wait',
+    guarantee: 'only a member ends the wait for a removed member',
+    file: 'src/node/members/membership.ts',
+    find: 'isMember && this.#canStopAwaiting(id)',
+    replace: 'this.#canStopAwaiting(id)',
+    tests: ['src/node/members/members.test.ts'],
+  },
+  {
     name: 'nodes-file-gives-partitions',
     guarantee:
       'after an edited nodes file, a new owner reports no key as missing or stale that an old owner has yet to hand off',

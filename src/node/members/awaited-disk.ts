@@ -6,7 +6,8 @@
  * confirm tombstone floors, and make the real disk look rolled back. So it is refused in the handshake, before a peer remembers it, and not
  * as `ROLLED_BACK`, after which it would return as a later incarnation.
  *
- * A copy that has everything that the peers know of the member cannot be told from the real disk.
+ * Peers know only the member's last incarnation and the length of its log. So a copy passes for the real disk if it lacks only entries that
+ * they never heard of, or if it has grown to that length while cut off from them, and has then restarted.
  */
 
 import type { ClusterRecord } from '../../core/cluster/cluster-record.ts';
@@ -29,7 +30,10 @@ export function checkAwaitedDisk(
   const known = knownPeers.get(id);
   // A node that has joined since the removal may have met an older copy first, whose incarnation the real disk repeats.
   const hasLongerLog = log.generation === known?.log.generation && log.entries > known.log.entries;
-  const isOlder = !hasLongerLog && checkIncarnation(peer, known, false) === 'rolled-back';
+  const isRolledBack = !hasLongerLog && checkIncarnation(peer, known, false) === 'rolled-back';
+  // A peer that is unaware of the removal answers `ROLLED_BACK`, so either disk may have a new generation. Its log keeps its length.
+  const isNewGeneration = ![awaited.disk, known?.log.generation].includes(log.generation);
+  const isOlder = isRolledBack || (isNewGeneration && log.entries < (known?.log.entries ?? 0));
   if (!isEmpty && !isOlder) return undefined;
   const [state, remedy] =
     removed === undefined

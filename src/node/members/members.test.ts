@@ -316,6 +316,7 @@ function copiesIn(harness: SimHarness, numbers: readonly number[]): number {
 }
 
 const fastFloors = { floorMs: 1_000, floorLagMs: 5_000 };
+const oneReplica = { quorum: { n: 1, r: 1, w: 1 }, timing: fastFloors };
 
 test('writes that removed members acknowledged while they were cut off are handed over when they return [slow]', () =>
   withSimCluster({ quorumMode: 'sloppy', nodes: 5, timing: fastFloors }, async (harness) => {
@@ -397,6 +398,40 @@ for (const hasNewMember of [false, true]) {
     }));
 }
 
+for (const copiedKeyCount of [0, keys]) {
+  test(`an older copy ${copiedKeyCount === 0 ? 'without' : 'with'} data does not end the wait if it first meets another removed member`, () =>
+    withSimCluster({ ...oneReplica, nodes: 5 }, async (harness) => {
+      const { network } = harness.cluster;
+      const machine = harness.machine(4);
+      for (let index = keys; index < keys + copiedKeyCount; index++)
+        await harness.node(1).put({ key: keyOf(index), value: someValue });
+      await harness.world.sleep(2 * second);
+      const copy = machine.snapshotDisk();
+      await writeAll(harness, 1);
+      await harness.world.sleep(3 * second);
+      network.partition([4, 5].map(id), [1, 2, 3].map(id));
+      await harness.world.sleep(4 * second);
+      kill(machine);
+      const volume = machine.snapshotDisk();
+      await harness.node(1).members.wish(new Map([4, 5].map((number) => [id(number), { go: 'remove' }])));
+      await apply(harness, 1, true);
+      machine.rollBackDisk(copy);
+      harness.cluster.start(machine);
+      await harness.world.sleep(10 * second);
+      network.heal();
+      await harness.world.sleep(30 * second);
+      assert.deepEqual(
+        harness.node(1).members.record.removed?.map((member) => member.id),
+        [id(4)],
+      );
+      kill(machine);
+      machine.rollBackDisk(volume);
+      harness.cluster.start(machine);
+      await until(harness, () => harness.node(1).members.record.removed === undefined);
+      await assertAllFound(harness, [1]);
+    }));
+}
+
 /** Node 3 is cut off, and is removed although some writes exist only there. */
 async function removeOnlyReplica(harness: SimHarness): Promise<void> {
   harness.cluster.network.partition([id(3)], [1, 2].map(id));
@@ -405,8 +440,6 @@ async function removeOnlyReplica(harness: SimHarness): Promise<void> {
   await apply(harness, 1, true);
   await harness.world.sleep(10 * second);
 }
-
-const oneReplica = { quorum: { n: 1, r: 1, w: 1 }, timing: fastFloors };
 
 test('a removed member hands over old data, even if none of its replicas is left', () =>
   withSimCluster(oneReplica, async (harness) => {

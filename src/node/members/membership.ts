@@ -615,12 +615,13 @@ export class Membership {
       });
       if (departedMember !== undefined)
         return ifUnchanged((current) => dropDepartedMember(current, departedMember.id));
-      const finishedMember = record.removed?.find(({ id }) => this.#canStopAwaiting(id));
+      const isMember = record.members.some(({ id }) => id === voter.id);
+      // A removed member may have admitted a disk that the members refuse (awaited-disk.ts), so it ends no wait.
+      const finishedMember = record.removed?.find(({ id }) => isMember && this.#canStopAwaiting(id));
       if (finishedMember !== undefined)
         return ifUnchanged((current) => forgetRemovedMember(current, finishedMember.id));
       // A member whose disk was replaced can't vote until the record contains the new disk's id. Every new version of the record updates
       // the disk ids. So propose a new version, unless the record is still derived from the nodes file.
-      const isMember = record.members.some(({ id }) => id === voter.id);
       const lacksVote = !record.followsFile && isMember && !isEligibleVoter(record, voter);
       return lacksVote ? ifUnchanged(withNextVersion) : undefined;
     }
