@@ -204,6 +204,8 @@ test('files between Redis and a cluster', { skip: withoutReferenceRedis() }, asy
     const { code, stderr } = await run('export', join(nodes.folder, 'wide.resp'), '--format=resp', '--db=7');
     assert.equal(code, 1);
     assert.match(stderr, /"wide" in database 7 has an entry with over 3,900 fields/);
+    // Another scope would write to, and with --replace empty, another database of the server.
+    assert.doesNotMatch(stderr, /--db 0/);
     const server = await startServer(context);
     assert.match(pipeInto(server, await exportFile('--db=0:7')), /errors: 0/);
     assert.deepEqual((await server.xrange('wide', '-', '+'))[0]?.[1], fields);

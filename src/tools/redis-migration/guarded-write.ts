@@ -31,8 +31,8 @@ const sampleArgsMax = 6;
 export function guardWrite(command: readonly Arg[], target: RedisKey): readonly (readonly Arg[])[] {
   if (command.length > guardedArgsMax) {
     throw new CommandFailure(
-      `The stream ${formatKey(target)} has an entry with over 3,900 fields, which can be written safely only in a file for database 0 alone. ` +
-        'Delete that entry, or start a new export of its database with --db 0:N.',
+      `The stream ${formatKey(target)} has an entry with over 3,900 fields, which this file cannot write safely. ` +
+        'Save that entry elsewhere, remove it with XDEL, and export again.',
     );
   }
   return [...listVersionChecks(command, target.key), toScriptCall(script, command, target)];
