@@ -216,7 +216,8 @@ async function check(task: LongTask, source: RedisServer, options: FollowCommand
     differences.push({ ...toKeyJson(key), reason });
     printText(options, `${formatKey(key)}: ${reason}`);
   };
-  const comparison = await compareStores({ server, cluster, task, onDifference });
+  const skips = options.skip === true;
+  const comparison = await compareStores({ server, cluster, task, onDifference, skips });
   const { equal, different, inconclusive, replicaOf = null } = comparison;
   const busyNote = inconclusive === 0 ? '' : ` ${inconclusive} keys kept changing during the comparison.`;
   printText(options, `${equal} keys are equal, ${different} differ.${busyNote}`);
@@ -229,7 +230,7 @@ async function check(task: LongTask, source: RedisServer, options: FollowCommand
     shard: toShardJson(shard),
     replica_of: replicaOf,
   });
-  reportProblems(judgeCheck(comparison, { skips: options.skip === true }));
+  reportProblems(judgeCheck(comparison, { skips }));
 }
 
 function withCertificates(

@@ -17,7 +17,7 @@ import { forEachConcurrently } from '../retrying-client.ts';
 import type { KeyVersion } from '../version-writer.ts';
 import { findShard, type Shard } from './cluster-shard.ts';
 import type { DatabaseClients } from './database-clients.ts';
-import { saveCheckResult } from './failed-check.ts';
+import { clearFailedCheck, saveFailedCheck } from './failed-check.ts';
 import { KeySource } from './key-source.ts';
 import { scanClusterKeys, scanServerKeys } from './scan-keys.ts';
 import type { NodeClients } from './node-clients.ts';
@@ -48,6 +48,8 @@ export interface CompareOptions {
   readonly cluster: NodeClients;
   readonly task: LongTask;
   readonly onDifference: (key: RedisKey, reason: string) => void;
+  /** Whether the user accepts differing keys (`--skip`), so that the follower need not copy them again. */
+  readonly skips?: boolean;
   /** The pause before each repeated comparison of the keys that differ. */
   readonly pausesMs?: readonly number[];
 }
@@ -83,7 +85,7 @@ export function findComparedShard(server: DatabaseClients): Promise<Shard | unde
 
 /** Compares all keys, and tells the follower whether any differ (failed-check.ts). */
 export async function compareStores(options: CompareOptions): Promise<Comparison> {
-  const { server, cluster, task, onDifference, pausesMs = defaultPausesMs } = options;
+  const { server, cluster, task, onDifference, skips = false, pausesMs = defaultPausesMs } = options;
   const stores = { source: new KeySource(server), cluster };
   const formerMaster = await checkSource(server);
   const keyCounts = await withRetries(() => stores.source.fetchKeyCounts());
@@ -122,9 +124,9 @@ export async function compareStores(options: CompareOptions): Promise<Comparison
   const different = mismatches.filter(({ observedStates }) => observedStates.length <= pausesMs.length / 2);
   for (const { key, difference } of different) onDifference(key, difference);
   const inconclusive = mismatches.length - different.length;
-  // Keys that keep changing are usual on a busy server, and are no reason for a full sync.
-  if (different.length > 0 || inconclusive === 0)
-    await saveCheckResult({ server, node: cluster }, { isFailed: different.length > 0 });
+  // Keys that keep changing are usual on a busy server, and are no reason to copy all keys again.
+  if (different.length > 0 && !skips) await saveFailedCheck({ server, node: cluster });
+  if (mismatches.length === 0) await clearFailedCheck({ server, node: cluster });
   const equal = comparedCount - mismatches.length;
   return { equal, different: different.length, inconclusive, ...(replicaOf !== undefined && { replicaOf }) };
 }

@@ -75,6 +75,11 @@ export class Copier {
       .toSorted((left, right) => left.position.offset - right.position.offset)[0];
   }
 
+  /** Whether all work up to `offset` is done. That includes `offset` itself, where keys may be queued without a change. */
+  hasCopiedThrough(offset: number): boolean {
+    return (this.oldestChange?.position.offset ?? Infinity) > offset;
+  }
+
   /**
    * Marks databases for a full scan, which looks for extra keys in the cluster. With `needsRecopy`, all keys in these databases are also
    * copied again.

@@ -38,15 +38,11 @@ export class ExtraKeyFinder {
    * Finds the extra keys in the given databases, and returns the keys to delete. Throws `UnconfirmedLossError` if deleting them needs
    * confirmation. With `checksForeign`, which is for the first sync of a run, it also throws if a key collides.
    *
-   * `unreadBytes` is the size of the part of the replication stream that was missed. A delete command contains the name of its key. So if
-   * the names of the extra keys total at most `unreadBytes`, missed deletes can explain them.
+   * A gap in the replication stream excuses no extra keys, since it may hide a flush as well as ordinary deletes.
    */
   async findKeysToDelete(
     databases: ReadonlySet<number>,
-    {
-      unreadBytes = 0,
-      checksForeign = false,
-    }: { readonly unreadBytes?: number; readonly checksForeign?: boolean } = {},
+    { checksForeign = false }: { readonly checksForeign?: boolean } = {},
   ): Promise<readonly RedisKey[]> {
     const { source, ownership, serverName, deleteExtra, acceptLoss } = this.#options;
     const { extraKeys, collisions } = await this.#scan(databases, checksForeign && !acceptLoss);
@@ -73,7 +69,6 @@ export class ExtraKeyFinder {
         `--delete would delete ${foreignKeys.length} keys that follow has not written, and that ${serverName} lacks:${formatKeyList(foreignKeys)}\n${scopeAdvice}`,
       );
     }
-    if (extraKeys.reduce((sum, { key }) => sum + key.length, 0) <= unreadBytes) return extraKeys;
     const serverKeyCount = await source.countScopeKeys();
     const toleratedCount = serverKeyCount === 0 ? 0 : Math.max(1, serverKeyCount * unconfirmedFractionMax);
     if (extraKeys.length <= toleratedCount) return extraKeys;

@@ -1,13 +1,14 @@
 /**
  * A mark in the cluster, which says that the last `follow --check` has found differing keys. The replication stream does not reveal such
- * keys. So while the mark exists, the follower does not report that it has caught up, and it starts with a full sync, which removes the mark.
+ * keys. So while the mark exists, the follower does not report that it has caught up, and its next run copies all keys again and removes
+ * the mark. That run still resumes the stream, so that it meets any flush, and any command that crosses the scope.
  *
  * The mark belongs to a scope and its hash slots, not to the server's address, since a master may be compared while its replica is followed.
  * It is no part of the saved position (checkpoint-store.ts): a running follower would overwrite it there, and the time of the position tells
  * which keys other clients have written.
  */
 
-import { createHash } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 
 import { printDiagnostic } from '../../program/terminal.ts';
 import { KeyRefusedError } from '../retrying-client.ts';
@@ -21,21 +22,26 @@ interface Clients {
   readonly node: NodeClients;
 }
 
-export async function hasFailedCheck({ server, node }: Clients): Promise<boolean> {
-  return (await readFollowerState(node, await formatMarkKey(server))) !== undefined;
+/** Returns the id of the failed check; undefined if there is no mark, or the user may not read it. */
+export async function readFailedCheck({ server, node }: Clients): Promise<string | undefined> {
+  return (await readFollowerState(node, await formatMarkKey(server)))?.toString();
 }
 
-/** Sets or removes the mark. Prints a warning if the cluster refuses that, as it does for a user who may only read. */
-export async function saveCheckResult(
-  clients: Clients,
-  { isFailed }: { readonly isFailed: boolean },
-): Promise<void> {
-  if (!isFailed && !(await hasFailedCheck(clients))) return;
+export function saveFailedCheck(clients: Clients): Promise<void> {
+  return writeMark(clients, Buffer.from(randomUUID()));
+}
+
+/** Removes the mark. With `checkId`, the mark of a later check stays. */
+export async function clearFailedCheck(clients: Clients, checkId?: string): Promise<void> {
+  const savedId = await readFailedCheck(clients);
+  if (savedId !== undefined && savedId === (checkId ?? savedId)) await writeMark(clients, undefined);
+}
+
+/** Prints a warning if the cluster refuses the write, as it does for a user who is not an admin. */
+async function writeMark(clients: Clients, value: Buffer | undefined): Promise<void> {
   const key = Buffer.from(await formatMarkKey(clients.server));
   try {
-    await clients.node.withFailover((node) =>
-      writeFollowerState(node, { key, value: isFailed ? Buffer.from('1') : undefined }),
-    );
+    await clients.node.withFailover((node) => writeFollowerState(node, { key, value }));
   } catch (error) {
     if (!(error instanceof KeyRefusedError)) throw error;
     printDiagnostic(`The result of --check can't be saved, so follow will not learn of it: ${error.message}`);

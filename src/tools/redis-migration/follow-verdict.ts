@@ -66,7 +66,7 @@ export function judgeCheck(
   const problems = listProblems([
     [
       different > 0,
-      'The data in the cluster differs from the data on the server. The next run of follow copies all keys again.',
+      `The data in the cluster differs from the data on the server.${skips ? '' : ' The next run of follow copies all keys again.'}`,
     ],
     [inconclusive > 0, 'Keys that kept changing could not be compared. Check again when the server is idle.'],
     [replicaOf !== undefined, describeReplica(replicaOf)],

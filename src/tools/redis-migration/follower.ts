@@ -31,7 +31,7 @@ import {
 import { Copier } from './copier.ts';
 import { DatabaseClients } from './database-clients.ts';
 import { ExtraKeyFinder } from './extra-keys.ts';
-import { hasFailedCheck, saveCheckResult } from './failed-check.ts';
+import { clearFailedCheck, readFailedCheck } from './failed-check.ts';
 import { fetchLibraries } from './function-libraries.ts';
 import { KeyScope } from './key-scope.ts';
 import { KeySource } from './key-source.ts';
@@ -100,7 +100,7 @@ export interface FollowResult {
   readonly isConfirmed: boolean;
   /** If the server is a replica, the address of its master, whose last writes it may lack. */
   readonly replicaOf: string | undefined;
-  /** Whether a comparison has found differing keys since the last full sync (failed-check.ts). */
+  /** Whether a comparison has found differing keys since all keys were last copied (failed-check.ts). */
   readonly hasFailedCheck: boolean;
   /** Present if the server is one shard of a Redis Cluster. */
   readonly shard?: Shard;
@@ -137,8 +137,8 @@ class Follower {
   #resumePosition: FollowerCheckpoint | undefined;
   /** The sampled keys that were missing from the cluster when the saved position was read. Undefined before that read. */
   #missingKeys: readonly RedisKey[] | undefined;
-  /** Whether a failed comparison was marked when the saved position was read, and no full sync has started since. */
-  #needsRecopy = false;
+  /** The failed comparison for which all keys are being copied again, and the stream offset at which they were queued. */
+  #recopy: { readonly checkId: string; readonly offset: number } | undefined;
   #settledTracker = new SettledOffsetTracker();
   /** Whether the initial sync is complete: the snapshot was loaded, or replication resumed from a saved position. */
   #isInitialSyncDone = false;
@@ -218,7 +218,7 @@ class Follower {
         isSynced,
         isConfirmed,
         replicaOf: this.#replicaOf,
-        hasFailedCheck: isSynced && isConfirmed && (await hasFailedCheck(this.#clients)),
+        hasFailedCheck: isSynced && isConfirmed && (await readFailedCheck(this.#clients)) !== undefined,
         ...(this.#shard !== undefined && { shard: this.#shard }),
       };
     } finally {
@@ -249,8 +249,7 @@ class Follower {
     if (!this.#isInitialSyncDone) return false;
     const endOffset = this.#position.offset;
     const copier = this.#copier;
-    // A key that no change has queued, such as one that the previous run could not write, may be at the end offset itself.
-    while ((copier.oldestChange?.position.offset ?? Infinity) <= endOffset) {
+    while (!copier.hasCopiedThrough(endOffset)) {
       if (copier.failure instanceof ConnectionLostError || this.#abortController.signal.aborted) return false;
       await sleep(pollIntervalMs);
     }
@@ -311,7 +310,7 @@ class Follower {
     const { server } = this.#clients;
     this.#slots = (await server.getSlots()).id;
     if (this.#missingKeys === undefined) await this.#readCheckpoint();
-    const savedPosition = this.#findResumeObstacle() === undefined ? this.#resumePosition : undefined;
+    const savedPosition = this.#resumePosition?.slots === this.#slots ? this.#resumePosition : undefined;
     const position = this.#isInitialSyncDone ? this.#position : savedPosition;
     using replication = await ReplicationClient.open(
       this.#options.server,
@@ -357,15 +356,7 @@ class Follower {
       this.#resumePosition = position;
     this.#settledTracker = new SettledOffsetTracker(position?.settled);
     this.#serverKeyCount = position?.keys ?? 0;
-    this.#needsRecopy = await hasFailedCheck(this.#clients);
     this.#missingKeys = missing;
-  }
-
-  /** The reason not to ask the server for the changes since `#resumePosition`. */
-  #findResumeObstacle(): string | undefined {
-    if (this.#needsRecopy) return 'The last --check has found differing keys';
-    if (this.#resumePosition?.slots === this.#slots) return undefined;
-    return 'The saved position is from before a resharding or an upgrade';
   }
 
   /** Returns a sample of keys from each database of the server. For a small database, the sample is all of its keys. */
@@ -393,6 +384,7 @@ class Follower {
       this.#resumePosition = undefined;
       return false;
     }
+    const checkId = await readFailedCheck(this.#clients);
     // Otherwise, if this run ended before its first save, its writes would count as those of other clients.
     await this.#checkpointStore.replace({ ...position, isEnd: false });
     printDiagnostic('Resuming from the saved position.');
@@ -402,6 +394,11 @@ class Follower {
       copier.pendingKeys.add(decodeKeyId(keyId), this.#position);
     }
     if (hasExtra) copier.scheduleScan(allDatabases, { needsRecopy: false, position: this.#position });
+    if (checkId !== undefined) {
+      printDiagnostic('The last --check has found differing keys: copying all keys again.');
+      copier.scheduleScan(allDatabases, { needsRecopy: true, position: this.#position });
+      this.#recopy = { checkId, offset: this.#position.offset };
+    }
     this.#startCopying();
     return true;
   }
@@ -414,7 +411,9 @@ class Follower {
     const resumePosition = this.#resumePosition;
     if (resumePosition !== undefined) {
       const reason =
-        this.#findResumeObstacle() ?? 'The server no longer has all changes since the saved position';
+        resumePosition.slots === this.#slots
+          ? 'The server no longer has all changes since the saved position'
+          : 'The saved position is from before a resharding or an upgrade';
       printDiagnostic(`${reason}: starting a full sync.`);
       await this.#checkRollback(resumePosition, replication.state);
       await this.#checkKeyCount(resumePosition, replication.state);
@@ -429,12 +428,10 @@ class Follower {
         `${this.#serverName} is a replica, and its snapshot does not name the database of the next changes. Follow its master instead.`,
       );
     copier.clear();
+    this.#recopy = undefined;
     const startPosition = { ...replication.position, database: database ?? 0 };
     this.#startReading(replication, startPosition.database);
-    const unreadBytes =
-      resumePosition?.id === startPosition.id ? startPosition.offset - resumePosition.offset : 0;
     const extraKeys = await this.#extraKeyFinder.findKeysToDelete(new Set(allDatabases), {
-      unreadBytes,
       checksForeign: !this.#hasWritten,
     });
     const { scope } = this.#source;
@@ -443,8 +440,8 @@ class Follower {
     this.#resumePosition = undefined;
     await this.#saveTask;
     await this.#checkpointStore.replace(this.#buildCheckpoint());
-    await saveCheckResult(this.#clients, { isFailed: false });
-    [this.#isLoading, this.#hasWritten, this.#needsRecopy] = [true, true, false];
+    await clearFailedCheck(this.#clients);
+    [this.#isLoading, this.#hasWritten] = [true, true];
     this.#settledTracker = new SettledOffsetTracker();
     this.#serverKeyCount = countKeys(scope.toClusterCounts(replication.state.keyCounts));
     for (const key of extraKeys) copier.pendingKeys.add(key, startPosition);
@@ -635,8 +632,14 @@ class Follower {
 
   async #saveCheckpoint(isCleanStop: boolean): Promise<void> {
     if (!this.#canSave) return;
+    const recopy = this.#recopy;
+    // The position is saved first, since it lists the keys that could not be copied again.
+    const isRecopied = recopy !== undefined && this.#copier.hasCopiedThrough(recopy.offset);
     try {
       await this.#checkpointStore.write({ ...this.#buildCheckpoint(), isEnd: isCleanStop });
+      if (!isRecopied) return;
+      await clearFailedCheck(this.#clients, recopy.checkId);
+      this.#recopy = undefined;
     } catch (error) {
       if (error instanceof KeyRefusedError) {
         printDiagnostic(

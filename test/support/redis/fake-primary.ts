@@ -29,6 +29,8 @@ export class FakePrimary {
   readonly #replicas = new Set<Socket>();
   /** All bytes written to the replication stream so far. */
   #history: Buffer = Buffer.alloc(0);
+  /** The oldest offset from which a replica can resume. */
+  #backlogStart = 0;
   #id = randomId();
   #runId = randomId();
   #saved: Saved = { records: new Map(), id: '', offset: -2 };
@@ -95,6 +97,11 @@ export class FakePrimary {
   /** Changes the replication id, which makes a partial resynchronisation impossible. */
   resetReplicationId(id = randomId()): void {
     this.#id = id;
+  }
+
+  /** Simulates an overflow of the backlog: no replica can resume from an earlier offset. */
+  trimBacklog(): void {
+    this.#backlogStart = this.#history.length;
   }
 
   /** Simulates saving to disk: records all keys and the replication offset. The replication id is saved only if replicas are connected. */
@@ -167,7 +174,7 @@ export class FakePrimary {
   }
 
   async #sync(replica: Socket, id: string, from: number): Promise<void> {
-    if (id === this.#id) {
+    if (id === this.#id && from > this.#backlogStart) {
       replica.write(`+CONTINUE\r\n`);
       replica.write(this.#history.subarray(from - 1));
     } else {

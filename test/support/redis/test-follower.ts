@@ -54,8 +54,15 @@ export function startFollower(
 }
 
 /** Runs the comparison of `follow --check`, without pauses. */
-export async function compare(source: FakePrimary, { port }: Harness): Promise<Comparison> {
-  using server = new DatabaseClients({ address: { host: '127.0.0.1', port: source.port }, isSource: true });
+export async function compare(
+  source: FakePrimary,
+  { port }: Harness,
+  { skips = false, scope = KeyScope.whole } = {},
+): Promise<Comparison> {
+  using server = new DatabaseClients(
+    { address: { host: '127.0.0.1', port: source.port }, isSource: true },
+    scope,
+  );
   using cluster = await NodeClients.open({
     findNode: () => Promise.resolve({ address: { host: '127.0.0.1', port } }),
   });
@@ -64,6 +71,7 @@ export async function compare(source: FakePrimary, { port }: Harness): Promise<C
     cluster,
     task: new LongTask(),
     onDifference: () => undefined,
+    skips,
     pausesMs: [0, 0],
   });
 }
