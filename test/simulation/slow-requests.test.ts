@@ -149,7 +149,7 @@ test('pipeline: the wait for an earlier request counts in SLOWLOG, for the first
 test('pipeline: of many writes that wait in the scheduler, few are recorded', () =>
   withWorkers(1, {}, async (harness) => {
     const client = harness.connect(harness.machine(1));
-    harness.slowDown(1, 20);
+    harness.slowDown(1, 40);
     const calls = Array.from({ length: 30 }, () => [client.call('INCR n'), client.call('GET n')]);
     await Promise.all(calls.flat());
     const slow = listSlow(client);

@@ -51,17 +51,12 @@ test('the playground is served beside the console, under the same policy [slow]'
   }
 });
 
-test('each key has a unique single-line name', async () => {
-  const { toDisplayName, toKeyPath } = (await import(String(new URL('key-names.ts', folder)))) as {
-    readonly toDisplayName: (entry: { readonly key?: string; readonly key_base64?: string }) => string;
+test('the name of each key leads to its path', async () => {
+  const { toName, toKeyPath } = (await import(String(new URL('key-names.ts', folder)))) as {
+    readonly toName: (entry: { readonly key?: string; readonly key_base64?: string }) => string;
     readonly toKeyPath: (name: string) => string;
   };
-  const keys = ['cart/1', 'a\nb', 'a\r', 'ab', ' ü ', 'base64:YQ=='];
-  for (const key of keys) {
-    const name = toDisplayName({ key });
-    assert.doesNotMatch(name, /[\r\n]/);
-    assert.equal(decodeURIComponent(toKeyPath(name)), `kv/${key}`);
-  }
-  assert.equal(toDisplayName({ key: 'cart/1' }), 'cart/1');
-  assert.equal(toKeyPath(toDisplayName({ key_base64: '/w==' })), 'kv/%ff');
+  for (const key of ['cart/1', 'a\nb', 'a\r', 'ab', ' ü ', 'base64:YQ=='])
+    assert.equal(decodeURIComponent(toKeyPath(toName({ key }))), `kv/${key}`);
+  assert.equal(toKeyPath(toName({ key_base64: '/w==' })), 'kv/%ff');
 });

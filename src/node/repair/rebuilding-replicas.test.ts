@@ -111,7 +111,8 @@ test('restarted founders whose promises refuse a version vote again', () =>
     for (const node of [a, b, c]) kill(node);
     for (const node of [a, b, c]) harness.cluster.start(node);
     await harness.world.sleep(4 * second);
-    assert.equal(readText(await apiOf(a).get({ key: replicas.key })), 'at 10');
+    // Only `b` has the version, so a read of two replicas may miss it.
+    assert.equal(readText(await apiOf(a).get({ key: replicas.key, r: 3 })), 'at 10');
     await replicas.update(a, set('new'));
   }));
 
