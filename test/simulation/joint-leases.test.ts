@@ -140,12 +140,14 @@ for (const [title, blockedMs, expected] of [
           return await store.prepare(prepares);
         },
       });
-    return withSimCluster({ wrapStore, antiEntropy: false }, async ({ node, machine, world }) => {
+    return withSimCluster({ wrapStore, antiEntropy: false }, async ({ node, machine, world, slowDown }) => {
       // Only n1 has the value, and a promise keeps the others from storing it.
       const [key, dot] = [bytes('a'), { wallMs: node(1).wallNow(), counter: 0, actor: 'n9.gone' }];
       await machine(1).store?.merge(encodeRecord({ key, value: bytes('new'), dot }, crc32, murmur3));
       const promise = encodeRecord({ key, dot: { ...dot, counter: 1 } }, crc32, murmur3);
       for (const number of [2, 3]) await machine(number).store?.prepare([promise]);
+      // A read quorum of n2 and n3 would not see the value.
+      slowDown(3, 100);
       blockedUntilMs = -1;
       assert.match(String(await new SimulatedRedis(world).connect(machine(1))?.call('MGET a b')), expected);
     });
