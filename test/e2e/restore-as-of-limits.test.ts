@@ -79,6 +79,12 @@ test('only the home region restores a key, and the other region follows', async 
   const unlinkedTime = await markTime(eu);
   await linkRegions(eu, us);
   assert.doesNotMatch(await runCli(eu, 'settings', '--home', 'free/=any'), /^exit code/);
+  // Each phase of the move starts the history again.
+  for (const region of [eu, us])
+    await until(
+      async () => /"is_open": ?true/.test(await runCli(region, 'settings', '--json')),
+      'free/ is still moving',
+    );
   await assertStartsAfter(eu, unlinkedTime);
   await until(async () => (await readAll(us)) === 'good', 'the recovery does not replicate');
   await markTime(us);
