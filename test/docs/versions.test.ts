@@ -34,3 +34,12 @@ test('the newest section of the changelog is that of the version in package.json
   assert.equal(/^## (\S+)/m.exec(read('CHANGELOG.md'))?.[1], manifest.version);
   assert.equal(lock.version, manifest.version);
 });
+
+test('the changelog, which every installation contains, has the notices of data loss of every release', () => {
+  assert.ok(manifest.files.includes('CHANGELOG.md'));
+  const changelog = read('CHANGELOG.md');
+  const headings = changelog.match(/^(?:## \d|### Fixed in ).*/gm)?.join(' ') ?? '';
+  const minor = Number(manifest.version.split('.')[1]);
+  for (let each = 1; each <= minor; each++) assert.ok(headings.includes(` 0.${each}.0`), `0.${each}.0`);
+  for (const page of [changelog, read('docs/operations/upgrades.md')]) assert.doesNotMatch(page, /git show/);
+});
