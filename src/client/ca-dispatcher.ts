@@ -3,7 +3,7 @@
 import Agent from 'undici/lib/dispatcher/agent.js';
 
 import { caBehindProxyCode } from './fetch-errors.ts';
-import { classifyGlobalDispatcher, getGlobalDispatcher } from './global-dispatcher.ts';
+import { classifyGlobalDispatcher, getGlobalDispatcher, hasInterceptors } from './global-dispatcher.ts';
 
 type ProxyEnvironment = Readonly<Record<string, string | undefined>>;
 
@@ -31,9 +31,10 @@ export function createDispatcherChoice(ca: string): (connectTimeoutMs: number) =
 }
 
 /** A dispatcher hides its settings. Those of Node's own proxy support are also in the global agents of `node:https` and `node:http`. */
-function copyNodeProxy({ constructor }: object, options: object): object {
+function copyNodeProxy(dispatcher: object, options: object): object {
+  const { constructor } = dispatcher;
   const settings = readProxySettings('node:https') ?? readProxySettings('node:http');
-  if (settings === undefined || constructor.name !== 'EnvHttpProxyAgent') {
+  if (settings === undefined || constructor.name !== 'EnvHttpProxyAgent' || hasInterceptors(dispatcher)) {
     const error = new TypeError(
       "ca cannot apply to this program's global dispatcher, which may be a proxy, so leave ca out",
     );

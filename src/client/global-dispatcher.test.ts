@@ -101,9 +101,19 @@ test('a mocked write never reaches the node, with or without ca [slow]', async (
     for (const options of ['', withCa]) assert.equal(await write(t, mock, options), 'stored');
 });
 
-test('an interceptor sees a write, and an agent that is no proxy does not keep ca from applying [slow]', async (t) => {
-  const traced = `new undici.Agent().compose((next) => (options, handler) => (console.log('traced'), next(options, handler)))`;
-  assert.equal(await write(t, setDispatcher(traced), ''), 'node, traced, stored');
+test('an interceptor sees a write, and one with ca is refused before anything is sent [slow]', async (t) => {
+  const trace = `(next) => (options, handler) => (console.log('traced'), next(options, handler))`;
+  const subclass = `class extends undici.Agent { dispatch(...args) { console.log('traced'); return super.dispatch(...args); } }`;
+  const refusal = /^not-applied: .*ca cannot apply/;
+  for (const traced of [`new undici.Agent().compose(${trace})`, `new (${subclass})()`]) {
+    assert.equal(await write(t, setDispatcher(traced), ''), 'node, traced, stored');
+    assert.match(await write(t, setDispatcher(traced), withCa), refusal);
+  }
+  const tracedProxy = `http.setGlobalProxyFromEnv(); ${setDispatcher(`undici.getGlobalDispatcher().compose(${trace})`)}`;
+  assert.match(await write(t, tracedProxy, withCa), refusal);
+});
+
+test('an agent that is no proxy does not keep ca from applying [slow]', async (t) => {
   assert.equal(await write(t, setDispatcher('new undici.Agent({ connections: 4 })'), withCa), 'node, stored');
 });
 

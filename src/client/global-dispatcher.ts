@@ -5,7 +5,7 @@
  * Whatever is not recognised counts as a proxy.
  */
 
-/** `default` is an `Agent` as Node creates it, and `direct` one with options or interceptors. */
+/** `default` is an `Agent` as Node creates it, and `direct` one with options. */
 export type DispatcherKind = 'default' | 'direct' | 'mock' | 'proxy';
 
 const globalDispatcherSymbol = Symbol.for('undici.globalDispatcher.2');
@@ -24,8 +24,15 @@ export function classifyGlobalDispatcher(): DispatcherKind {
   return checked.kind;
 }
 
+/** Whether `compose` or a subclass has replaced the `dispatch` that undici's agents inherit. The replacement may be a mock or a proxy. */
+export function hasInterceptors(dispatcher: object): boolean {
+  const base = (Object.getPrototypeOf(Object.getPrototypeOf(dispatcher)) ?? {}) as object;
+  return Reflect.get(dispatcher, 'dispatch') !== Object.getOwnPropertyDescriptor(base, 'dispatch')?.value;
+}
+
 function classify(dispatcher: object): DispatcherKind {
   if ('isMockActive' in dispatcher) return 'mock';
+  if (hasInterceptors(dispatcher)) return 'proxy';
   const readField = (name: string): unknown => {
     const symbol = Object.getOwnPropertySymbols(dispatcher).find(({ description }) => description === name);
     return symbol && Reflect.get(dispatcher, symbol);
@@ -39,7 +46,5 @@ function classify(dispatcher: object): DispatcherKind {
   if (!String(readField('factory')).includes('.connections') || typeof options['connect'] === 'function')
     return 'proxy';
   const hasOptions = Object.values(options).some((value) => value !== undefined && value !== Infinity);
-  const prototype = Object.getPrototypeOf(dispatcher) as object;
-  const hasInterceptors = Reflect.get(dispatcher, 'dispatch') !== Reflect.get(prototype, 'dispatch');
-  return hasOptions || hasInterceptors ? 'direct' : 'default';
+  return hasOptions ? 'direct' : 'default';
 }
