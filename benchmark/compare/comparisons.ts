@@ -1,11 +1,15 @@
 /** Every row that `npm run bench:beside` can measure. A comparison runs each of its loads on each of its shapes, and its name is an option. */
 
+import { randomInt } from 'node:crypto';
+
 import { smallValueBytes } from '../suite/bench.ts';
 import { storeHttp } from '../suite/contestants.ts';
 import { gets, puts, sortedSetAdds, threeKeyScripts } from '../suite/mix.ts';
 import { client, commands, filledBy, generated, jobs, usualKeys, web, type Load } from './loads.ts';
 import { regionalPrefix, type ShapeName } from './shapes.ts';
+import { swept } from './sweep-load.ts';
 import { sweepLoads } from './sweep.ts';
+import { recovery } from './undo-loads.ts';
 import type { Setting } from './variants.ts';
 
 /** How much is measured. `seconds` is the length of one run, and each start of the clusters runs all rounds. */
@@ -70,7 +74,7 @@ export const comparisons: Readonly<Record<string, Comparison>> = {
       'MULTI, one group': commands('MULTI; INCR {g}#; INCR {g}#; EXEC'),
       'ZADD, small': commands('ZADD short # #', { keys: 100 }),
       'ZADD, large': { ...commands('ZADD long # #', { keys: members }), prepare: fillSortedSet },
-      'BullMQ job': jobs,
+      'BullMQ job': jobs(),
     },
   },
   overview: {
@@ -81,8 +85,34 @@ export const comparisons: Readonly<Record<string, Comparison>> = {
       INCR: commands('INCR n#'),
       ZADD: generated(sortedSetAdds, { keys: members }),
       'three-key script': generated(threeKeyScripts, { connections: 32 }),
-      'BullMQ job': jobs,
+      'BullMQ job': jobs(),
       'web request': web(),
+    },
+  },
+  transactions: {
+    shapes: ['one of three nodes', 'three nodes', 'one node down'],
+    effort: { rounds: 5, warmUpRounds: 3, seconds: 1.5 },
+    loads: {
+      'three-key script': generated(threeKeyScripts, { connections: 32 }),
+      'MSET of 10': msets({ width: 10, callers: 16 }),
+      'lone MSET of 100': msets({ width: 100, callers: 1 }),
+      'web request': web(),
+      'BullMQ job outside key groups': jobs('shop'),
+    },
+  },
+  history: {
+    shapes: ['one of three nodes'],
+    settings: [{ name: 'no history', cluster: { historyHours: 0 } }],
+    // Without a history, the log recycles files only after its first compactions.
+    effort: { rounds: 6, warmUpRounds: 3, seconds: 8 },
+    loads: { 'SET of 1,000 bytes': generated(puts, { pipeline: 4, valueBytes: 1_000 }) },
+  },
+  undo: {
+    shapes: ['one of three nodes'],
+    effort: { rounds: 1, warmUpRounds: 0 },
+    loads: {
+      'beside plain keys': recovery((number) => `k:${number}`),
+      'beside key groups': recovery((number) => `{${number >> 5}}:${number}`),
     },
   },
   pipelines: {
@@ -153,3 +183,10 @@ export const comparisons: Readonly<Record<string, Comparison>> = {
     loads: { 'puts and gets': client('put or get', 'spike'), scripts: client('script', 'spike') },
   },
 };
+
+/** Each `MSET` writes one of 500 disjoint sets of keys. */
+function msets({ width, callers }: Readonly<Record<'width' | 'callers', number>>): Load {
+  const drawPairs = (first: number): string[] =>
+    Array.from({ length: width }, (_, index) => [`m${width}:${first + index}`, session]).flat();
+  return swept(({ redis }) => redis.mset(drawPairs(randomInt(500) * width)), { callers, usesAllNodes: true });
+}

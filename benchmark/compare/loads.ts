@@ -88,10 +88,10 @@ export function filledBy(
   };
 }
 
-/** BullMQ, with a queue and a worker for each node. */
-export const jobs: Load = {
-  measure: (target, run) => measureJobs(target, { ...run, jobs: 1 }).then(summarize),
-};
+/** BullMQ, with a queue and a worker for each node. Its default prefix is a key group. */
+export function jobs(prefix = 'bull'): Load {
+  return { measure: (target, run) => measureJobs(target, { ...run, jobs: 1, prefix }).then(summarize) };
+}
 
 /** A web server's requests through ioredis. */
 export function web(options: Partial<WebLoad> = {}): Load {

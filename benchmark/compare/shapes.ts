@@ -2,7 +2,7 @@
 
 import { findFreePortRange } from '../../src/server/local-cluster/free-ports.ts';
 import type { RunningServer } from '../../test/support/servers/server-process.ts';
-import { awaitSettled, groups, startVersion } from '../suite/store-cluster.ts';
+import { awaitSettled, groups, startVersion, type RunningStore } from '../suite/store-cluster.ts';
 import { startDistantNodes } from './distant-nodes.ts';
 import { startRegions } from './two-regions.ts';
 import type { Variant } from './variants.ts';
@@ -20,6 +20,11 @@ export const shapes = {
     const server = await startNodes(variant, 3);
     return { ...server, urls: server.urls.slice(0, 1) };
   },
+  'one node down': async (variant) => {
+    const server = await startNodes(variant, 3);
+    await server.cluster.kill(...server.cluster.ids.slice(2));
+    return { ...server, urls: server.urls.slice(0, 1), pids: server.pids.slice(0, 2) };
+  },
   'five nodes': (variant) => startNodes(variant, 5),
   '50 ms between nodes': ({ program, cluster }) =>
     startDistantNodes(program, { groups, ...cluster }).then(awaitSettled),
@@ -30,7 +35,7 @@ export const shapes = {
 
 export type ShapeName = keyof typeof shapes;
 
-function startNodes({ program, cluster }: Variant, nodes: number): Promise<RunningServer> {
+function startNodes({ program, cluster }: Variant, nodes: number): Promise<RunningStore> {
   return startVersion(program, { nodes, settings: { groups, ...cluster } }).then(awaitSettled);
 }
 

@@ -42,10 +42,17 @@ export async function measureJobs(
     jobs,
     durationMs = 0,
     round,
-  }: { readonly jobs: number; readonly durationMs?: number; readonly round: number },
+    prefix = 'bull',
+  }: {
+    readonly jobs: number;
+    readonly durationMs?: number;
+    readonly round: number;
+    readonly prefix?: string;
+  },
 ): Promise<Run> {
   const name = `bench-${queues++}`;
   const connections = server.urls.map(({ hostname: host, port }) => ({
+    prefix,
     connection: { host, port: Number(port), maxRetriesPerRequest: null },
   }));
   const adding = connections.map((options) => new Queue<number>(name, options).on('error', ignore));
