@@ -121,10 +121,9 @@ export function createHttpFrontend(options: {
   readonly node: NodeApi;
   readonly config: HttpFrontendConfig;
   readonly observer: Observer;
-  /** Returns the wall-clock time in milliseconds; defaults to the node's clock. */
-  readonly wallNow?: () => number;
 }): HttpFrontend {
-  const { node, config, observer, wallNow = () => node.wallNow() } = options;
+  const { node, config, observer } = options;
+  const wallNow = (): number => node.wallNow();
   const settings = withDefaults(options, wallNow);
   const { valueBytesMax, access, history, replyBudget } = settings;
   const bodyBytesInFlightMax =

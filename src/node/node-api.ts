@@ -58,6 +58,7 @@ import type { SiblingsApi } from './siblings/siblings-api.ts';
 import type { WorkersApi } from './workers/worker-requests.ts';
 import type { RequestDurations } from './requests/coordinator/request-durations.ts';
 import type { DropCause, WaitingClient } from './requests/admission/departed-clients.ts';
+import type { CoordinatedBackup } from './backup/write-pause.ts';
 
 /** A consistent snapshot of several keys. Use `withPages` to read their values, since large values are loaded on demand. */
 export type SnapshotOutcome =
@@ -184,14 +185,14 @@ export interface HintStatus {
   readonly lastError: string;
 }
 
-/** Operator actions: explain a key, check whether the node may be stopped, and maintain stored data. */
 export interface PastRequest {
   readonly asOfMs: number;
   /** Prefixes of stored keys. One without the prefix of a database is in database 0. */
   readonly prefixes: readonly Uint8Array[];
 }
 
-export interface OperatorApi {
+/** Operator actions: explain a key, check whether the node may be stopped, and maintain stored data. */
+export interface OperatorApi extends CoordinatedBackup {
   /** Reports whether this node can safely be stopped now. Queries every other member. Never rejects. */
   checkSafeToStop(): Promise<SafeToStopStatus>;
   /** Shows every member's versions and hints of a key, and how each arrived. Never rejects. */
@@ -210,8 +211,6 @@ export interface OperatorApi {
   scrubStatus(): ScrubStatus;
   /** Frees the disk space of superseded and purged versions. */
   compact(): Promise<void>;
-  /** Creates a consistent copy of the store in a new folder of the data directory, with hard links where there are any. */
-  backup(path: string): Promise<void>;
   /** Like `backup`, but copies only some keys, as they were at an earlier time. Rejects if the history does not reach back that far. */
   copyPast(path: string, request: PastRequest): Promise<void>;
 }
@@ -421,7 +420,7 @@ export interface NodeApi extends ClockApi, KeyValueApi, UpdateApi, AdmissionApi,
   readonly incarnation: number;
   readonly members: MembersApi;
   /** False while this node lacks the data of a partition, other than one that an online rebalance is moving to it. */
-  readonly isFullyAuthoritative?: boolean;
+  readonly isFullyAuthoritative: boolean;
   readonly local: LocalInspection;
   readonly operator: OperatorApi;
 

@@ -54,7 +54,7 @@ export interface PartitionAuthorityOptions {
   /** The replicas of a partition in each other region; undefined if there is no other region. */
   readonly remoteReplicas?: RemoteReplicas | undefined;
   /** The nodes of other regions that are up. */
-  readonly liveRemoteNodes?: () => readonly NodeId[];
+  readonly liveRemoteNodes: () => readonly NodeId[];
   /**
    * Asks a member for its foreign partitions: those in which it has records but is not an owner. Resolves to undefined if there is no
    * reply. Never rejects.
@@ -303,7 +303,7 @@ export class PartitionAuthority {
 
   #awaitsRemoteReplica(partition: number, { comparisons, incompletePeers }: SyncingPartition): boolean {
     if (this.#lossReason !== 'rolled-back') return false;
-    const liveIds = this.#options.liveRemoteNodes?.() ?? [];
+    const liveIds = this.#options.liveRemoteNodes();
     // The replicas are unknown while either region changes its cluster record.
     const replicaIds = this.#options.remoteReplicas?.(partition)?.flat() ?? liveIds;
     return (

@@ -32,6 +32,14 @@ import {
 
 const n2 = 'n2' as NodeId;
 const key = new TextEncoder().encode('cart/1');
+const status = {
+  epoch: initialVersion,
+  partitionsToFetch: 0,
+  recordsToHandOff: 0,
+  wallMs,
+  isAuthoritative: true,
+  isWritable: true,
+};
 
 interface Node {
   readonly store: LogStore;
@@ -94,6 +102,9 @@ async function startHandler(disk = new SimDisk()): Promise<Node> {
       onReply: () => undefined,
     },
     clock,
+    status: () => status,
+    onSuspectGossip: () => undefined,
+    isReturningMember: () => false,
     requestAge: new RequestAge(),
     crossEpoch: {
       onNewerEpoch: () => undefined,
@@ -243,5 +254,5 @@ test('a node that is stopping refuses requests, and still answers pings', async 
   handler.stop();
   const reply = await ask(get);
   assert.ok(reply.kind === 'refused' && reply.code === 'STOPPING');
-  assert.deepEqual(await ask({ kind: 'ping', logEntries: 7 }), { kind: 'pong' });
+  assert.deepEqual(await ask({ kind: 'ping', logEntries: 7 }), { kind: 'pong', status });
 });

@@ -77,15 +77,15 @@ interface RequestHandlerOptions {
   readonly epoch: number;
   readonly clock: Clock;
   /** Returns this node's state, for heartbeat replies. */
-  readonly status?: () => NodeStatus;
+  readonly status: () => NodeStatus;
   /** Called with the gossip in a peer's probe: a list of nodes that this node should probe too. */
-  readonly onSuspectGossip?: (from: NodeId, suspects: readonly NodeId[]) => void;
+  readonly onSuspectGossip: (from: NodeId, suspects: readonly NodeId[]) => void;
   readonly requestAge: RequestAge;
   readonly crossEpoch: CrossEpochHandler;
   /** Receives the spans of traced requests. */
   readonly tracing?: Tracing | undefined;
   /** True if the peer was removed from the cluster, and has come back with an intact disk to hand over its records. */
-  readonly isReturningMember?: (peer: NodeId) => boolean;
+  readonly isReturningMember: (peer: NodeId) => boolean;
 }
 
 /** The sender of each `no-epoch` request, and its replies. Senders number their calls separately, so a reply is routed by its kind. */
@@ -221,9 +221,9 @@ export class RequestHandler {
     if (refusal !== undefined) return refusal;
     switch (request.kind) {
       case 'ping': {
-        if (request.suspects !== undefined) this.#options.onSuspectGossip?.(from.id, request.suspects);
+        if (request.suspects !== undefined) this.#options.onSuspectGossip(from.id, request.suspects);
         const pong = antiEntropy.onPing(from, request, header.epoch === epoch);
-        return status === undefined ? pong : { ...pong, status: status() };
+        return { ...pong, status: status() };
       }
       case 'record':
         return this.#options.crossEpoch.handleRecordRequest(request);
@@ -329,7 +329,7 @@ export class RequestHandler {
       origin: replica.arrivals.encodeOrigin(path, from.id),
       hintFor,
       ageMsMax: ageMsMax === undefined ? undefined : ageMsMax + waitedMs,
-      path: path === 'handoff' && isReturningMember?.(from.id) === true ? 'hand-back' : path,
+      path: path === 'handoff' && isReturningMember(from.id) ? 'hand-back' : path,
       waitedMs,
     } as const;
     const pendingStore =

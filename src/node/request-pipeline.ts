@@ -12,7 +12,7 @@ import { keyBytes } from '../core/record/key-bytes.ts';
 import { yieldToEventLoop } from '../ports/clock.ts';
 import { AtomicUpdates } from './consensus/atomic-updates.ts';
 import { countKeys, type KeyCountOptions } from './counts/key-count.ts';
-import type { KeyIsolation, LocalWriters } from './groups/atomic-collect.ts';
+import type { LocalKnowledge } from './groups/atomic-collect.ts';
 import type { RecordRequests } from './groups/key-migration.ts';
 import { NodeGroups, type NodeGroupsOptions } from './groups/node-groups.ts';
 import type { NodeApi } from './node-api.ts';
@@ -67,7 +67,7 @@ export class RequestPipeline {
     this.directCommits = updates.directCommits;
     this.coordinator = coordinator;
     this.#atomicUpdates = updates;
-    const records: RecordRequests & KeyIsolation & LocalWriters = {
+    const records: RecordRequests & LocalKnowledge = {
       requests: coordinator,
       updateRecords: (request) => updates.update(request),
       runWideRead: (...args) => coordinator.runWideRead(...args),

@@ -8,7 +8,6 @@ import { toOriginalVersion } from '../core/record/history.ts';
 import type { StoredRecord } from '../core/record/record.ts';
 import { writeUnlessNewer } from '../http/kv/write-unless-newer.ts';
 import { BackupRecords } from '../node/backup/backup-records.ts';
-import { supportsCoordinatedBackup, type CoordinatedBackup } from '../node/backup/write-pause.ts';
 import type { NodeApi } from '../node/node-api.ts';
 import { sleep } from '../ports/clock.ts';
 import { History } from './clients/history.ts';
@@ -49,14 +48,8 @@ export async function takeConsistentBackup(
   const nodeCount = cluster.nodes.length - 1;
   const copy = async (node: SimNode): Promise<SimDisk | undefined> => {
     const { api, clock } = node;
-    if (
-      node === omitted ||
-      api === undefined ||
-      clock === undefined ||
-      !supportsCoordinatedBackup(api.operator)
-    )
-      return undefined;
-    const operator: CoordinatedBackup = api.operator;
+    if (node === omitted || api === undefined || clock === undefined) return undefined;
+    const { operator } = api;
     const meet = async (phase: keyof typeof counts): Promise<void> => {
       counts[phase]++;
       for (let polls = 0; counts[phase] < nodeCount; polls++) {

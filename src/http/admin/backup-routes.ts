@@ -14,7 +14,6 @@
 import * as z from 'zod';
 import { toCliRecord } from '../../core/cluster/cluster-record-json.ts';
 import type { NodeApi } from '../../node/node-api.ts';
-import { supportsCoordinatedBackup } from '../../node/backup/write-pause.ts';
 import { validateInput, emptyBodySchema } from '../validate-input.ts';
 import { ConsistentCut, cutRequests } from './consistent-cut.ts';
 import { MaintenanceJob } from './maintenance-job.ts';
@@ -63,7 +62,7 @@ const fileQuerySchema = z.strictObject({
 export function backupRoutes(node: NodeApi, copyStore: BackupCopyStore): readonly Route[] {
   const job = new MaintenanceJob<FinishedCopy>('backup copy');
   const { operator } = node;
-  const consistentCut = supportsCoordinatedBackup(operator) ? new ConsistentCut(operator) : undefined;
+  const consistentCut = new ConsistentCut(operator);
   const copyJson = ({
     name,
     folder,
@@ -103,7 +102,7 @@ export function backupRoutes(node: NodeApi, copyStore: BackupCopyStore): readonl
     }),
     routeWithBody('POST /debug/backup/moment', 'admin', cutBodySchema, async ({ body: { to }, query }) => {
       const { hold_ms: holdMs } = validateInput(cutQuerySchema, parseQuery(query));
-      return json({ is: (await consistentCut?.handleRequest(to, holdMs)) === true });
+      return json({ is: await consistentCut.handleRequest(to, holdMs) });
     }),
     routeWithBody('POST /debug/backup/done', 'admin', emptyBodySchema, async () => {
       await copyStore.recordBackup(Date.now());
@@ -126,7 +125,7 @@ function parseQuery(query: string): Readonly<Record<string, string>> {
 
 /** Partitions that are moving to this node count only once the move has ended. Until then the record names their former owners. */
 function watchFetching(node: NodeApi): () => boolean {
-  if (node.isFullyAuthoritative === false) return () => true;
+  if (!node.isFullyAuthoritative) return () => true;
   if (node.antiEntropy().authorityGap === undefined) return () => false;
   const owners = JSON.stringify(node.members.record.owners);
   return () => JSON.stringify(node.members.record.owners) !== owners;

@@ -16,12 +16,6 @@ import { isLedgerKey } from '../../core/transactions/ledger.ts';
 import { withOverrides } from '../../sim/with-overrides.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { MultiKeyUpdateRequest } from '../requests/api/update-request.ts';
-import { supportsCoordinatedBackup } from './write-pause.ts';
-
-function pauseWrites({ operator }: NodeApi, durationMsMax: number): Promise<() => boolean> {
-  assert.ok(supportsCoordinatedBackup(operator));
-  return operator.pauseWrites(durationMsMax);
-}
 
 type Write = (node: NodeApi, key: Uint8Array) => Promise<{ readonly kind: string }>;
 
@@ -48,7 +42,7 @@ for (const [name, options, write] of writeCases)
       })();
       await world.sleep(second / 50);
       const nodes = cluster.nodes.map((_, index) => node(index + 1));
-      const resumes = await Promise.all(nodes.map((each) => pauseWrites(each, 500)));
+      const resumes = await Promise.all(nodes.map((each) => each.operator.pauseWrites(500)));
       const isCopied = keys.map(() => false);
       for (const [position, { local }] of nodes.entries()) {
         if (position === nodes.length - 1) await world.sleep(second / 4);
@@ -64,7 +58,7 @@ for (const [name, options, write] of writeCases)
 
 test('a write that is paused beyond its timeout is not blamed on a clock', () =>
   withSimCluster({}, async ({ node, world }) => {
-    await Promise.all([1, 2, 3].map((number) => pauseWrites(node(number), 9_000)));
+    await Promise.all([1, 2, 3].map((number) => node(number).operator.pauseWrites(9_000)));
     assert.equal((await put(node(1), keyOf(0))).kind, 'unknown');
     await world.sleep(8 * second);
     for (const number of [1, 2, 3]) {
@@ -91,7 +85,7 @@ test('a pause is confirmed only once no commit is in flight, since a node of 0.1
     const committing = node(1).updateKeys({ key: keys[0], keys, decide, client: undefined });
     await world.sleep(second / 15);
     assert.notEqual(inFlightCount, 0);
-    await Promise.all([1, 2, 3].map((number) => pauseWrites(node(number), 500)));
+    await Promise.all([1, 2, 3].map((number) => node(number).operator.pauseWrites(500)));
     assert.equal(inFlightCount, 0);
     assert.equal((await committing).kind, 'done');
   });
@@ -115,7 +109,7 @@ for (const quorum of [
       });
       assert.equal((await node(1).updateKeys(request('1'))).kind, 'done');
       const pause = (msMax: number): Promise<readonly (() => boolean)[]> =>
-        Promise.all([1, 2, 3].map((number) => pauseWrites(node(number), msMax)));
+        Promise.all([1, 2, 3].map((number) => node(number).operator.pauseWrites(msMax)));
       const releases = await pause(500);
       // A replica of the ledger, which updates it on the fast path.
       const [owner = ''] = node(1).placementOf(keys[0]).owners;
@@ -141,7 +135,7 @@ test('a delivered hint stays until the pause ends, since the copy of its target 
     kill(machine(3));
     await node(1).put({ key: bytes('a'), value: bytes('1') });
     await world.sleep(second);
-    const release = await pauseWrites(node(1), 20_000);
+    const release = await node(1).operator.pauseWrites(20_000);
     await cluster.startAll(10 * second);
     await world.sleep(5 * second);
     assert.equal(machine(1).store?.hints().length, 1);

@@ -11,13 +11,10 @@ import type { Store } from '../../storage/store.ts';
 
 /** A node whose backup can be coordinated with the backups of other nodes, so that all backups finish during the same pause. */
 export interface CoordinatedBackup {
+  /** Creates a consistent copy of the store in a new folder of the data directory, with hard links where there are any. */
   readonly backup: Store['backup'];
   /** See `WritePause.begin`. */
   readonly pauseWrites: (durationMsMax: number) => Promise<() => boolean>;
-}
-
-export function supportsCoordinatedBackup(operator: object): operator is CoordinatedBackup {
-  return 'pauseWrites' in operator;
 }
 
 export class WritePause {

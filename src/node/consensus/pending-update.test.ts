@@ -29,6 +29,7 @@ for (const [behind, waitMs] of [
         partitioner: murmur3,
         describeReplicas: () => 'n1',
         findSilentReplicas: () => [],
+        isOnlyContended: () => false,
         onQueueTimeout: () => timeouts++,
       },
     );

@@ -83,9 +83,9 @@ export interface UpdateContext {
    */
   readonly findSilentReplicas: (key: TokenKey, durationMs: number) => readonly NodeId[];
   /** Whether another node competes for one of the records, while each has a quorum of replicas that answer within `durationMs`. */
-  readonly isOnlyContended?: (keys: readonly NamedKey[], durationMs: number) => boolean;
+  readonly isOnlyContended: (keys: readonly NamedKey[], durationMs: number) => boolean;
   /** Called when an update times out in a key's queue, to increment a metric. */
-  readonly onQueueTimeout?: () => void;
+  readonly onQueueTimeout: () => void;
 }
 
 const noQuorumCause = 'without a quorum';
@@ -319,7 +319,7 @@ export class PendingUpdate {
     const { clock, describeReplicas, findSilentReplicas } = this.#context;
     const replicasText = [...new Set(this.records.map(describeReplicas))].join(' and ');
     const elapsedMs = clock.monotonicNow() - this.#startedAtMs;
-    if (this.#isQueueWaitExceeded) this.#context.onQueueTimeout?.();
+    if (this.#isQueueWaitExceeded) this.#context.onQueueTimeout();
     const replicas = [
       ...new Set(this.records.flatMap((key) => findSilentReplicas(key, elapsedMs))),
     ].toSorted();
@@ -338,7 +338,7 @@ export class PendingUpdate {
     // A commit waits for the replicas of its ledger, not for those of the records.
     const isCommitting = this.uncommittedDots.length > 0;
     // The replicas were probed halfway through the timeout, so one that stopped answering before then has been silent for longer.
-    return !isCommitting && this.#context.isOnlyContended?.(this.records, this.#timeoutMs / 4) === true
+    return !isCommitting && this.#context.isOnlyContended(this.records, this.#timeoutMs / 4)
       ? 'under contention: other nodes are updating the same keys'
       : noQuorumCause;
   }

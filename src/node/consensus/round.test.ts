@@ -30,7 +30,7 @@ import type { TransactionLedgers } from '../transactions/transaction-ledgers.ts'
 import { KeyQueues } from './key-queues.ts';
 import { KeyLeases } from './key-leases.ts';
 import type { PrepareResult, PaxosPhases, AcceptRequest } from './paxos-phases.ts';
-import { PendingUpdate, type UpdateOptions } from './pending-update.ts';
+import { type UpdateContext, PendingUpdate, type UpdateOptions } from './pending-update.ts';
 import type { RoundDependencies } from './round.ts';
 import type { RoundOptions } from './round-types.ts';
 import { BatchRounds } from './batch-rounds.ts';
@@ -70,6 +70,7 @@ class ScriptedReplicas {
     const { clock } = this;
     const config = { id: replicaIds[0], timing: defaultTiming, valueBytesMax: 100 };
     const nodeClock = new NodeClock({
+      awaitSave: (save) => save,
       clock,
       clockSkewMsMax: 500,
       boundAtStartMs: 0,
@@ -177,20 +178,24 @@ class ScriptedReplicas {
     this.versions.push(encodeRecord({ key, value, dot, history: nextHistory(this.newest) }, crc32, murmur3));
   }
 
+  get #updateContext(): UpdateContext {
+    return {
+      clock: this.clock,
+      partitioner: murmur3,
+      describeReplicas: replicasOf,
+      findSilentReplicas: () => [],
+      isOnlyContended: () => false,
+      onQueueTimeout: () => {},
+    };
+  }
+
   add(change: QueuedUpdate): void {
     const wanted = {
       ...change,
       request: toMultiKeyRequest({ client: undefined, ...change, key }),
       purpose: 'request',
     } as const;
-    this.#queues.add(
-      new PendingUpdate(wanted, {
-        clock: this.clock,
-        partitioner: murmur3,
-        describeReplicas: replicasOf,
-        findSilentReplicas: () => [],
-      }),
-    );
+    this.#queues.add(new PendingUpdate(wanted, this.#updateContext));
   }
 
   addTogether(decide: UpdateOptions['request']['decide']): void {
@@ -200,14 +205,7 @@ class ScriptedReplicas {
       timeoutMs,
       onOutcome: () => {},
     } as const;
-    this.#queues.add(
-      new PendingUpdate(wanted, {
-        clock: this.clock,
-        partitioner: murmur3,
-        describeReplicas: replicasOf,
-        findSilentReplicas: () => [],
-      }),
-    );
+    this.#queues.add(new PendingUpdate(wanted, this.#updateContext));
   }
 
   /** Adds one to the number, and lets time pass until the queue is empty. */

@@ -31,6 +31,7 @@ async function createHarness(
   const { boundMs = 0, floorMaxMs = 0, clock = new ManualClock(wallMs), floorLagMs = 3_000 } = options;
   let saved = boundMs;
   const nodeClock = new NodeClock({
+    awaitSave: (save) => save,
     clock,
     clockSkewMsMax: 500,
     memberCount: options.members ?? 1,

@@ -30,32 +30,27 @@ export type CollectedRecord =
   | SuccessfulRead
   | { readonly kind: 'chosen'; readonly value: CurrentValue | undefined };
 
-export interface KeyIsolation {
-  /** Whether reads of a record are isolated only per key: it keeps siblings, or its versions arrive one by one from another region. */
-  readonly isIsolatedPerKey?: (recordKey: Uint8Array) => boolean;
-}
-
 /** What this node knows of the records without reading them. */
-export interface LocalWriters {
+export interface LocalKnowledge {
+  /** Whether reads of a record are isolated only per key: it keeps siblings, or its versions arrive one by one from another region. */
+  readonly isIsolatedPerKey: (recordKey: Uint8Array) => boolean;
   /** See `AtomicUpdates.hasBacklog`. */
-  readonly hasBacklog?: (recordKeys: readonly Uint8Array[]) => boolean;
+  readonly hasBacklog: (recordKeys: readonly Uint8Array[]) => boolean;
   /** See `Replica.recordBytes`. */
-  readonly localRecordBytes?: (recordKey: Uint8Array) => number | undefined;
+  readonly localRecordBytes: (recordKey: Uint8Array) => number | undefined;
   /** The size of this node's copy of a record; undefined unless that copy is a consensus version. */
-  readonly localConsensusBytes?: (recordKey: Uint8Array) => number | undefined;
+  readonly localConsensusBytes: (recordKey: Uint8Array) => number | undefined;
 }
 
 export interface CollectOptions {
-  readonly records: Pick<RecordRequests, 'wallNow' | 'updateRecords' | 'runWideRead'> &
-    KeyIsolation &
-    LocalWriters;
+  readonly records: Pick<RecordRequests, 'wallNow' | 'updateRecords' | 'runWideRead'> & LocalKnowledge;
   /** Reads the only record. If the request may span several records, this function must read from a majority of the replicas. */
   readonly read: (record: Uint8Array) => Promise<ReadOutcome>;
   /** Reads records of an admitted read from a majority of their replicas, in as few messages as possible. */
   readonly readMany: (records: readonly Uint8Array[]) => Promise<readonly ReadOutcome[]>;
   readonly command: Pick<RequestOptions, 'client' | 'timeline' | 'timeoutMs' | 'isolation' | 'readBytesMax'>;
   /** Yields to other requests between the batches of a large read. */
-  readonly yieldToEventLoop: (() => Promise<void>) | undefined;
+  readonly yieldToEventLoop: () => Promise<void>;
 }
 
 /** A collection that has been admitted. */
@@ -110,7 +105,7 @@ export async function collectAtomically(
   }
   const all = keys.map((key): TrackedRecord => ({
     key,
-    localBytes: records.localRecordBytes?.(key),
+    localBytes: records.localRecordBytes(key),
     read: undefined,
     hasChanged: false,
   }));
@@ -150,7 +145,7 @@ async function collect(
     if (failure !== undefined) return failure;
     const isIgnored = (record: TrackedRecord): boolean =>
       (isReadAtomic && !hasHadTransaction(record)) ||
-      (failureCount > failuresBeforePerKey && records.isIsolatedPerKey?.(record.key) === true);
+      (failureCount > failuresBeforePerKey && records.isIsolatedPerKey(record.key));
     const changed = quiet.filter((record) => record.hasChanged && !isIgnored(record));
     if (changed.length === 0) return all.flatMap((record) => busyStates.get(record) ?? record.read ?? []);
     const nowMs = records.wallNow();
@@ -159,18 +154,18 @@ async function collect(
     if (busy.length === 1) continue;
     const takesPlainKeys = nowMs - startedAtMs >= plainKeyTimeoutShare * (deadlineMs - startedAtMs);
     const candidates = chooseRoundRecords({ all, busy, failureCount, takesPlainKeys });
-    busy = candidates.filter(({ key }) => records.isIsolatedPerKey?.(key) !== true);
+    busy = candidates.filter(({ key }) => !records.isIsolatedPerKey(key));
   }
 }
 
 /** Whether this node's own transactions would spoil every pass. A read can then share their round, which needs no leases. */
 function isBacklogged(all: readonly TrackedRecord[], { records, command }: CollectOptions): boolean {
-  return command.isolation === 'read atomic' && records.hasBacklog?.(all.map(({ key }) => key)) === true;
+  return command.isolation === 'read atomic' && records.hasBacklog(all.map(({ key }) => key));
 }
 
 /** A round rewrites its records, and puts them under consensus. */
 function isCheapInRound({ key }: TrackedRecord, { records }: CollectOptions): boolean {
-  return (records.localConsensusBytes?.(key) ?? Infinity) <= eagerRoundRecordBytesMax;
+  return (records.localConsensusBytes(key) ?? Infinity) <= eagerRoundRecordBytesMax;
 }
 
 function listReads(tracked: readonly TrackedRecord[]): readonly SuccessfulRead[] {
@@ -265,7 +260,7 @@ async function readPass(
   const { snapshotBatchRecords, snapshotBatchBytes } = replicaLimits;
   let readBytes = 0;
   for (let start = 0; start < tracked.length;) {
-    if (start > 0) await yieldToEventLoop?.();
+    if (start > 0) await yieldToEventLoop();
     const next = tracked.slice(start, start + snapshotBatchRecords);
     const batch = next.slice(
       0,

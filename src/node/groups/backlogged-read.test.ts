@@ -27,6 +27,8 @@ test('if the round of a backlogged read fails, the read still needs two passes t
     records: {
       wallNow: () => 0,
       runWideRead: (_work, _command, read) => read(),
+      isIsolatedPerKey: () => false,
+      localRecordBytes: () => undefined,
       hasBacklog: () => true,
       localConsensusBytes: () => 1,
       updateRecords: () => Promise.resolve({ kind: 'refused', code: 'OVERLOADED', message: 'busy' }),
@@ -37,7 +39,7 @@ test('if the round of a backlogged read fails, the read still needs two passes t
       return Promise.resolve(passKeys.map(toOutcome));
     },
     command: { isolation: 'read atomic' },
-    yieldToEventLoop: undefined,
+    yieldToEventLoop: () => Promise.resolve(),
   });
   assert.ok(!('kind' in reads));
   assert.deepEqual([reads.length, passCount], [2, 2]);

@@ -3,7 +3,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
+import {
+  idleGroupOptions,
+  MemoryNode,
+  noLocalKnowledge,
+} from '../../../test/support/frontends/memory-node.ts';
 import {
   apiOf,
   bytes,
@@ -176,9 +180,10 @@ function createAwaitedGroups(node: MemoryNode): GroupedKeys {
     updateRecords: (request) => node.changeRecords(request),
   };
   return new GroupedKeys({
+    ...idleGroupOptions,
     partitioner: murmur3,
     keys,
-    records: records as RecordRequests,
+    records: { ...(records as RecordRequests), ...noLocalKnowledge },
     config: () => ({}) as NodeConfig,
   });
 }

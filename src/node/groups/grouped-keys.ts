@@ -54,9 +54,10 @@ import {
 import { zeroWriteTimes, KeyMigration, extractValue, type RecordRequests } from './key-migration.ts';
 import { SharedReads } from './shared-reads.ts';
 import { readSnapshot } from './snapshot-read.ts';
+import type { LocalKnowledge } from './atomic-collect.ts';
 
 export interface GroupedKeysOptions {
-  readonly records: RecordRequests;
+  readonly records: RecordRequests & LocalKnowledge;
   readonly keys: GroupKeys;
   readonly partitioner: Partitioner;
   readonly config: () => Pick<
@@ -64,11 +65,11 @@ export interface GroupedKeysOptions {
     'quorum' | 'members' | 'quorumMode' | 'valueBytesMax' | 'pageLimits'
   >;
   /** Yields to the event loop until the next tick. */
-  readonly yieldToEventLoop?: () => Promise<void>;
-  /** The clock for the timeouts of queued writes. If it is absent, they never time out. */
-  readonly queueClock?: QueueClock;
+  readonly yieldToEventLoop: () => Promise<void>;
+  /** The clock for the timeouts of queued writes. */
+  readonly queueClock: QueueClock;
   /** Told of atomic updates, and of writes to grouped keys. */
-  readonly writeListener?: WriteListener;
+  readonly writeListener: WriteListener;
 }
 
 /** Returned by a change function to request a retry, because a key may not be stored where the request assumed. */
@@ -78,13 +79,13 @@ export class GroupedKeys implements Pick<NodeApi, 'updateKeys' | 'watch' | 'scan
   readonly requests: ClientRequests;
   /** Migrates the keys that were written before their group was configured. */
   readonly keyMigration: KeyMigration;
-  readonly #recordRequests: RecordRequests;
+  readonly #recordRequests: GroupedKeysOptions['records'];
   readonly #groupKeys: GroupKeys;
   readonly #partitioner: Partitioner;
   readonly #config: GroupedKeysOptions['config'];
   readonly #yieldToEventLoop: GroupedKeysOptions['yieldToEventLoop'];
   readonly #sharedReads: SharedReads;
-  readonly #writeListener: WriteListener | undefined;
+  readonly #writeListener: WriteListener;
   readonly #scanOptions: GroupScanOptions;
   readonly #groupScan: GroupScan;
   readonly #groupContext: GroupContext;
@@ -101,7 +102,7 @@ export class GroupedKeys implements Pick<NodeApi, 'updateKeys' | 'watch' | 'scan
     const writes = new GroupWrites({
       valueBytesMax: () => config().valueBytesMax,
       isMigrated: () => keys.isMigrated,
-      clock: queueClock ?? { nowMs: () => 0, onTimeout: () => undefined },
+      clock: queueClock,
       update: (request) => this.#update(request),
     });
     const openTree: GroupContext['openTree'] = (current, group) => this.#openTree(current, group);
@@ -272,8 +273,7 @@ export class GroupedKeys implements Pick<NodeApi, 'updateKeys' | 'watch' | 'scan
     return this.#recordRequests.updateRecords(recordRequest).then((outcome) => {
       const isDiscarded =
         outcome.kind === 'refused' || (outcome.kind === 'done' && outcome.result === retrySignal);
-      if (this.#writeListener?.isActive === true && !isDiscarded)
-        this.#writeListener.onUpdate(mutations ?? []);
+      if (this.#writeListener.isActive && !isDiscarded) this.#writeListener.onUpdate(mutations ?? []);
       // The outcome carries the value of the whole group, so the key's own value must be read separately.
       if (outcome.kind === 'repeated' && requestRecords.groupKey !== undefined)
         return this.#buildRepeatedOutcome(request, outcome);

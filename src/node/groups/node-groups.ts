@@ -22,11 +22,10 @@ import { allTokens } from '../../core/ring/token.ts';
 import { ExpirySweep } from './expiry-sweep.ts';
 import { GroupCleanup, type GroupCleanupOptions } from './group-cleanup.ts';
 import { GroupMigration } from './group-migration.ts';
-import { GroupedKeys } from './grouped-keys.ts';
-import type { RecordRequests } from './key-migration.ts';
+import { GroupedKeys, type GroupedKeysOptions } from './grouped-keys.ts';
 
 export interface NodeGroupsOptions {
-  readonly records: RecordRequests;
+  readonly records: GroupedKeysOptions['records'];
   readonly keys: GroupKeys;
   readonly store: Pick<
     Store,

@@ -8,7 +8,7 @@ import type { ReadOutcome, RequestOptions } from '../requests/api/request-outcom
 export interface SharedReadsOptions {
   readonly partitioner: Partitioner;
   readonly records: { readonly requests: Pick<ClientRequests, 'get'> };
-  readonly yieldToEventLoop?: (() => Promise<void>) | undefined;
+  readonly yieldToEventLoop: () => Promise<void>;
 }
 
 type SharedRead = ReadRequest & { readonly onThrown: (error: unknown) => void };
@@ -39,7 +39,7 @@ export class SharedReads {
   }
 
   async #sendAtEndOfTick(): Promise<void> {
-    await this.#options.yieldToEventLoop?.();
+    await this.#options.yieldToEventLoop();
     this.#send();
   }
 

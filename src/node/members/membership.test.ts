@@ -93,6 +93,7 @@ class Cluster {
       diskIdOf: (peer) => peer,
       statusOf: () => undefined,
       switchTo: (_, save) => save(),
+      findRegionEdit: () => undefined,
       resetFloors: () => {
         this.floorsForgotten++;
         return Promise.resolve();

@@ -88,9 +88,9 @@ export interface MembershipOptions {
   /** Switches the node to a new cluster record. `save` must resolve before the node serves requests under that record. */
   readonly switchTo: (record: ClusterRecord, save: () => Promise<void>) => Promise<void>;
   /** Returns the pending multi-region edit, if any: an edit triggered by another region, or by keys moving to a new home region. */
-  readonly findRegionEdit?: (record: ClusterRecord) => RecordEdit | undefined;
+  readonly findRegionEdit: (record: ClusterRecord) => RecordEdit | undefined;
   /** Resets all tombstone floors; see `Store.resetFloors`. */
-  readonly resetFloors?: () => Promise<void>;
+  readonly resetFloors: () => Promise<void>;
   /** Called when this node has left the cluster, or was removed. */
   readonly onRemoved: (reason: string) => void;
   /** Called when this node must exit, but remains a member. */
@@ -602,7 +602,7 @@ export class Membership {
     const ifUnchanged = (edit: RecordEdit): RecordEdit => {
       return (current) => (current.version === version ? edit(current) : current);
     };
-    const regionEdit = this.#options.findRegionEdit?.(record);
+    const regionEdit = this.#options.findRegionEdit(record);
     if (regionEdit !== undefined) return ifUnchanged(regionEdit);
     if (this.#withOwnAddresses(record) !== record && hasVoterMajority(record, isUp))
       return (current) => this.#withOwnAddresses(current);

@@ -11,7 +11,6 @@ import type { MasterApi } from '../master/master-tracker.ts';
 import type { NodeContext } from '../node-context.ts';
 import type { KeyTrace, KeyTracer } from './key-trace.ts';
 import type { OperatorApi, PastRequest } from '../node-api.ts';
-import type { CoordinatedBackup } from '../backup/write-pause.ts';
 import { SafeToStopCheck, type SafeToStopOptions, type SafeToStopStatus } from './safe-to-stop.ts';
 import type { DirectCommits } from '../transactions/direct/direct-commits.ts';
 import { repair } from '../repair/manual-repair.ts';
@@ -31,7 +30,7 @@ export interface NodeOperatorOptions extends Pick<SafeToStopOptions, 'store' | '
   };
 }
 
-export class NodeOperator implements OperatorApi, CoordinatedBackup {
+export class NodeOperator implements OperatorApi {
   readonly #options: NodeOperatorOptions;
   readonly #scrubLoop: ScrubLoop;
   readonly #stopController = new AbortController();

@@ -157,9 +157,9 @@ export class MessageExchange implements MessagesApi {
     /** How long a new subscription waits for an unresponsive peer. After this time, the peer is considered down. */
     readonly confirmMsMax: number;
     /** Whether every other member has sent a heartbeat, and so is among `peers`. */
-    readonly hasReachedPeers?: () => boolean;
+    readonly hasReachedPeers: () => boolean;
   }) {
-    this.#hasReachedPeers = options.hasReachedPeers ?? (() => true);
+    this.#hasReachedPeers = options.hasReachedPeers;
     this.#serialStart = options.serialStart ?? 0;
     this.#wasPaused = options.wasPaused;
     this.#confirmMsMax = options.confirmMsMax;

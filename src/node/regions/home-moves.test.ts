@@ -87,6 +87,7 @@ test('writes after a move get later timestamps than all earlier writes', () => {
   const [entry] = giving.regions?.homes ?? [];
   assert.ok(entry);
   const clock = new NodeClock({
+    awaitSave: (save) => save,
     clock: new ManualClock(1_000),
     clockSkewMsMax: 500,
     boundAtStartMs: 0,

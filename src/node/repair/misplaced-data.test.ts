@@ -11,7 +11,6 @@ import { createMember } from '../../sim/plans/planned-cluster.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 import type { World } from '../../sim/kernel/simulation.ts';
-import { supportsCoordinatedBackup } from '../backup/write-pause.ts';
 import { withSimCluster } from '../../../test/support/node/sim-harness.ts';
 
 const second = 1_000_000;
@@ -91,7 +90,7 @@ test('misplaced records go to all their replicas, and only then are deleted here
 test('a record that was handed over stays until a backup resumes writes, since the copies of its replicas may lack it [slow]', () =>
   withCluster(async ({ cluster, world, stranger, records, owners }) => {
     const operator = stranger.api?.operator;
-    assert.ok(operator !== undefined && supportsCoordinatedBackup(operator));
+    assert.ok(operator !== undefined);
     const resume = await operator.pauseWrites(60_000);
     const isHandedOver = (): boolean => owners.every(({ store }) => store?.status().keys === 10);
     assert.ok(await cluster.waitUntil(isHandedOver, 30 * second));

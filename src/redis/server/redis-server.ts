@@ -105,12 +105,11 @@ export function createRedisFrontend(options: {
   readonly config: RedisFrontendConfig;
   readonly observer: Observer;
   readonly random: Random;
-  /** Returns the wall-clock time in milliseconds; the node's clock by default. */
-  readonly wallNow?: () => number;
   /** The real event loop by default. */
   readonly eventLoop?: EventLoop;
 }): RedisFrontend {
-  const { node, config, observer, random, wallNow = () => node.wallNow() } = options;
+  const { node, config, observer, random } = options;
+  const wallNow = (): number => node.wallNow();
   const history = config.history ?? createRequestHistory(node, wallNow);
   const stats = createServerStats(history);
   /** It starts at an offset per node, so that client ids differ between nodes. */

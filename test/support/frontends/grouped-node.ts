@@ -7,12 +7,14 @@ import { murmur3 } from '../../../src/core/ring/partitioner.ts';
 import type { FrontendNodeApi, NodeApi } from '../../../src/node/node-api.ts';
 import { toMultiKeyRequest } from '../../../src/node/requests/api/update-request.ts';
 import { createDelete, createRead, createWrite } from '../../../src/node/requests/api/client-request.ts';
-import type { MemoryNode } from './memory-node.ts';
+import { idleGroupOptions, noLocalKnowledge, type MemoryNode } from './memory-node.ts';
 
 export function withGroups(node: MemoryNode, names: readonly string[]): NodeApi {
   const grouped = new GroupedKeys({
+    ...idleGroupOptions,
     partitioner: murmur3,
     records: {
+      ...noLocalKnowledge,
       requests: node.requests,
       updateRecords: (request) => node.changeRecords(request),
       runWideRead: (_work, _command, read) => read(),

@@ -92,6 +92,18 @@ export const quorumNotMet = {
   required: 2,
 } as const;
 
+export const noLocalKnowledge = {
+  isIsolatedPerKey: () => false,
+  hasBacklog: () => false,
+  localRecordBytes: () => undefined,
+  localConsensusBytes: () => undefined,
+};
+export const idleGroupOptions = {
+  yieldToEventLoop: () => Promise.resolve(),
+  queueClock: { nowMs: () => 0, onTimeout: () => {} },
+  writeListener: { isActive: false, onWrite: () => {}, onUpdate: () => {} },
+};
+
 export class MemoryNode implements NodeApi {
   /** Stores concurrent versions (siblings) as real replicas do, for the key prefixes passed to the constructor. */
   readonly siblings: SiblingRequests;
@@ -112,6 +124,7 @@ export class MemoryNode implements NodeApi {
     peers: () => [],
     wasPaused: () => false,
     confirmMsMax: 0,
+    hasReachedPeers: () => true,
   });
   readonly master: NodeApi['master'] = {
     clusterName: 'shop',
@@ -152,6 +165,7 @@ export class MemoryNode implements NodeApi {
   currentHealth: Health = { ok: true };
   currentReadiness: Readiness = { ready: true, read: true, write: true, message: 'ready' };
   isSaturated = false;
+  isFullyAuthoritative = true;
   syncsBeforeAck = true;
   wallMs = 1_700_000_000_000;
   /** How far the clocks of a majority of nodes are ahead of this node's clock. */
@@ -291,8 +305,10 @@ export class MemoryNode implements NodeApi {
   /** The key group layer, with no groups configured. */
   readonly partitioner = murmur3;
   readonly #grouped = new GroupedKeys({
+    ...idleGroupOptions,
     partitioner: murmur3,
     records: {
+      ...noLocalKnowledge,
       requests: { get: (reads) => this.requests.get(reads), put: () => {}, flushAfter: () => {} },
       runWideRead: (_work, _command, read) => read(),
       updateRecords: (request) => this.changeRecords(request),

@@ -60,6 +60,7 @@ export function memoryOperator(node: NodeState): OperatorApi {
       return { periodMs: 86_400_000, completedCount: 1, latestRun: { ...run, report: scrubbed } };
     },
     compact: async () => await node.work,
+    pauseWrites: () => Promise.resolve(() => true),
     backup: async () => await node.work,
     copyPast: async () => await node.work,
   };

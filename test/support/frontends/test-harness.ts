@@ -77,7 +77,6 @@ export async function startHarness(
       log: (level, event, message) => void logged.push(`${level} ${event} ${message}`),
       count: (name, by = 1) => counts.set(name, (counts.get(name) ?? 0) + by),
     },
-    wallNow: () => node.wallMs,
   });
   const listener = createServer({ allowHalfOpen: true, pauseOnConnect: true }, handOver);
   const clients = new Set<RawClient>();

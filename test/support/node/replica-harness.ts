@@ -49,6 +49,7 @@ export function silentCounters(): Counters {
 
 export function createNodeClock(clock: ManualClock): NodeClock {
   return new NodeClock({
+    awaitSave: (save) => save,
     clock,
     clockSkewMsMax: defaultTiming.clockSkewMsMax,
     boundAtStartMs: 0,

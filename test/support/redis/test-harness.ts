@@ -64,7 +64,6 @@ export async function startRedisHarness(
       count: (name, by = 1) => counts.set(name, (counts.get(name) ?? 0) + by),
     },
     random: new SimRandom(1),
-    wallNow: () => node.wallMs,
   });
   // The frontend reads and watches its settings at startup. Clear those reads and watchers, so that tests count only client activity.
   await yieldToEventLoop();

@@ -14,6 +14,7 @@ function nodeClock(
 ): { node: NodeClock; saved: number[] } {
   const saved: number[] = [];
   const node = new NodeClock({
+    awaitSave: (save) => save,
     clock,
     clockSkewMsMax: 500,
     memberCount,
@@ -47,7 +48,13 @@ test('a ballot is promised in memory only below a bound on disk, which does not 
     saved.push(bounds);
     return Promise.resolve();
   };
-  const node = new NodeClock({ clock, clockSkewMsMax: 500, boundAtStartMs: 0, saveBound });
+  const node = new NodeClock({
+    awaitSave: (save) => save,
+    clock,
+    clockSkewMsMax: 500,
+    boundAtStartMs: 0,
+    saveBound,
+  });
   const mint = async (isPromised: boolean): Promise<boolean> => {
     await node.reserve(isPromised);
     const reading = node.mint();
@@ -73,6 +80,7 @@ test('a ballot is not promised above a lower bound that may have reached the dis
     return Promise.reject(new Error('the file was replaced, but its directory was not synced'));
   };
   const node = new NodeClock({
+    awaitSave: (save) => save,
     clock,
     clockSkewMsMax: 500,
     boundAtStartMs: 0,
@@ -161,6 +169,7 @@ test('a write waits for a slow disk only once, even after a pause', async () => 
   let saveMs = 3_000;
   let saves = 0;
   const node = new NodeClock({
+    awaitSave: (save) => save,
     clock,
     clockSkewMsMax: 500,
     memberCount: 3,
@@ -199,6 +208,7 @@ test('if the bound cannot be saved, minting is refused once the old bound is rea
   const clock = new ManualClock();
   let isFull = false;
   const node = new NodeClock({
+    awaitSave: (save) => save,
     clock,
     clockSkewMsMax: 500,
     boundAtStartMs: 0,

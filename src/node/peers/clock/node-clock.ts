@@ -83,7 +83,7 @@ export interface NodeClockOptions extends Partial<Pick<Timing, 'heartbeatMs' | '
   /** Persists both bounds and the confirmed timestamp. Never called concurrently. */
   readonly saveBound: (wallMs: number, promisedUntilMs: number, confirmedMs: number) => Promise<void>;
   /** Waits for a save on behalf of `reserve`, and may reject before the save ends. */
-  readonly awaitSave?: (save: Promise<void>) => Promise<void>;
+  readonly awaitSave: (save: Promise<void>) => Promise<void>;
 }
 
 export class NodeClock {
@@ -321,7 +321,7 @@ export class NodeClock {
     // Save as often with a long lead, because a restart judges by the saved confirmed timestamp whether the clocks were set back.
     if (remainingMs > this.#leadMs - leadMsMin / 2) return undefined;
     const extension = this.#extendBound();
-    if (remainingMs <= 1) return this.#awaitSave?.(extension) ?? extension;
+    if (remainingMs <= 1) return this.#awaitSave(extension);
     // Ignore a failure for now: a later call reports it, once the clock reaches the bound.
     extension.catch(() => undefined);
     return undefined;

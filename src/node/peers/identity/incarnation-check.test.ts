@@ -26,6 +26,7 @@ class Harness {
     },
     events: {
       onRolledBack: (by, known) => this.told.push(`rolled back: ${by} knows ${known.incarnation}`),
+      onNotMember: () => {},
       onIdInUse: (reason) => this.told.push(reason),
     },
   });

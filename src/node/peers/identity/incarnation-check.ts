@@ -49,7 +49,7 @@ interface IncarnationEvents {
   onRolledBack(reporterId: NodeId, knownIncarnation: IncarnationId): void;
   onIdInUse(reason: string): void;
   /** See `PeerAdmission.onNotMember`. */
-  onNotMember?(peer: NodeId): void;
+  onNotMember(peer: NodeId): void;
 }
 
 export interface IncarnationCheckOptions {
@@ -105,7 +105,7 @@ export class IncarnationCheck implements PeerAdmission {
   }
 
   onNotMember(peer: NodeId): void {
-    this.#options?.events.onNotMember?.(peer);
+    this.#options?.events.onNotMember(peer);
   }
 
   onRefusedBy(peer: NodeId, { code, known: knownIncarnation }: IncarnationRefusal): void {
