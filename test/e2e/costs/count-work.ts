@@ -1,5 +1,6 @@
 /** Counts the function calls and allocated bytes of each load and of an idle second, summed over three real nodes. */
 
+import path from 'node:path';
 import { CountedClient, keyCount } from './counted-client.ts';
 import { loads, type Load } from './loads.ts';
 import { ProbedCluster } from './probed-cluster.ts';
@@ -9,8 +10,10 @@ export const idleTitle = 'an idle second';
 /** A multiple of the intervals of the frequent background tasks. */
 const idleSeconds = 10;
 
-/** Returns the work of the sources in the folder `checkout`, by the title of the load. */
-export async function countWork(checkout: string): Promise<Map<string, Work>> {
+/** Returns the work of each function of the sources in the folder `checkout`, by the title of the load. */
+export async function countWork(
+  checkout = path.join(import.meta.dirname, '../../..'),
+): Promise<Map<string, Work>> {
   const cluster = await ProbedCluster.start(checkout);
   try {
     const counts = new Map<string, Work>();

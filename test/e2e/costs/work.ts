@@ -1,4 +1,4 @@
-/** The work of a request, by function, and its comparison with the recorded work. */
+/** The work of a request, by function or by folder, and its comparison with the recorded work. */
 
 export interface Cost {
   readonly calls: number;
@@ -6,11 +6,11 @@ export interface Cost {
   readonly bytes: number;
 }
 
-/** The cost of each function, by its file and name. */
+/** The cost of each function, by its file and name, or of each folder. */
 export type Work = Record<string, Cost>;
 
 const noCost: Cost = { calls: 0, bytes: 0 };
-const listedFunctionsMax = 15;
+const listedNamesMax = 15;
 
 export function addWork(work: Work, name: string, cost: Cost): void {
   work[name] = addCosts(work[name] ?? noCost, cost);
@@ -20,8 +20,15 @@ export function totalCost(work: Work): Cost {
   return Object.values(work).reduce(addCosts, noCost);
 }
 
+/** Adds up the functions of each folder directly below `src`, so that a move within a layer changes nothing. */
+export function sumByFolder(work: Work): Work {
+  const folders: Work = {};
+  for (const [name, cost] of Object.entries(work)) addWork(folders, name.replace(/[/ ].*/, ''), cost);
+  return folders;
+}
+
 /**
- * Describes each total that differs from the recorded one by more than the fraction `margin`, with the functions that contribute most.
+ * Describes each total that differs from the recorded one by more than the fraction `margin`, with the names that contribute most.
  * A drop is reported too, because a record that is too high would hide later growth.
  */
 export function describeChanges(options: {
@@ -33,7 +40,7 @@ export function describeChanges(options: {
   return (['calls', 'bytes'] as const).flatMap((unit) => {
     const [before, after] = [totalCost(recorded)[unit], totalCost(counted)[unit]];
     if (Math.abs(after - before) <= before * margin) return [];
-    const functions = Object.keys({ ...recorded, ...counted })
+    const names = Object.keys({ ...recorded, ...counted })
       .map((name) => {
         const [from, to] = [recorded[name]?.[unit] ?? 0, counted[name]?.[unit] ?? 0];
         return {
@@ -43,13 +50,13 @@ export function describeChanges(options: {
       })
       .filter(({ share }) => share > 0)
       .toSorted((a, b) => b.share - a.share)
-      .slice(0, listedFunctionsMax);
+      .slice(0, listedNamesMax);
     const heading = `${unit} ${after > before ? 'grew' : 'fell'} from ${Math.round(before)} to ${Math.round(after)}:`;
-    return [heading, ...functions.map(({ line }) => line)];
+    return [heading, ...names.map(({ line }) => line)];
   });
 }
 
-/** One section for each load, with a line of calls, bytes and name for each function. */
+/** One section for each load, with a line of calls, bytes and name for each of its parts. */
 export function formatWorkFile(loads: ReadonlyMap<string, Work>): string {
   const sections = [...loads].map(([load, work]) => {
     const lines = Object.entries(work)
@@ -81,5 +88,5 @@ function addCosts(a: Cost, b: Cost): Cost {
 }
 
 function round(count: number): number {
-  return Number(count.toFixed(3));
+  return Number(count.toFixed(1));
 }
