@@ -6,7 +6,7 @@
  */
 
 import { badRequest } from '../core/errors.ts';
-import { quorumSizes } from '../node/consensus/quorum-sizes.ts';
+import { quorumSizes } from '../node/quorum/quorum-sizes.ts';
 import type { NodeApi } from '../node/node-api.ts';
 import { keyPaths, routeDescriptions } from './openapi/route-descriptions.ts';
 import type { Route } from './route.ts';

@@ -4,8 +4,8 @@
  */
 
 import type { BranchList } from '../core/keys/key-branch.ts';
-import type { TaskList } from './background-task.ts';
-import type { BlockingKey } from './floor/blocking-keys.ts';
+import type { TaskList } from './base/background-task.ts';
+import type { BlockingKey } from './replica/blocking-keys.ts';
 import type { CachesApi } from './caches/caches-api.ts';
 import type { NodeConfig, NodeId, QuorumSettings, SharedSettings } from '../core/config.ts';
 import type { ErrorCode } from '../core/errors.ts';
@@ -54,11 +54,11 @@ import type {
   WriteOutcome,
 } from './requests/api/request-outcomes.ts';
 import type { Refusal } from './requests/api/write-validation.ts';
-import type { SiblingsApi } from './siblings/siblings-api.ts';
+import type { SiblingsApi } from './requests/api/siblings-api.ts';
 import type { WorkersApi } from './workers/worker-requests.ts';
-import type { RequestDurations } from './requests/coordinator/request-durations.ts';
+import type { RequestDurations } from './coordinator/request-durations.ts';
 import type { DropCause, WaitingClient } from './requests/admission/departed-clients.ts';
-import type { CoordinatedBackup } from './backup/write-pause.ts';
+import type { CoordinatedBackup } from './replica/write-pause.ts';
 
 /** A consistent snapshot of several keys. Use `withPages` to read their values, since large values are loaded on demand. */
 export type SnapshotOutcome =

@@ -10,7 +10,7 @@ import type { Random } from '../ports/random.ts';
 import type { Tracing } from '../ports/tracing.ts';
 import type { Transport } from '../ports/transport.ts';
 import type { Store } from '../storage/store.ts';
-import type { TaskList } from './background-task.ts';
+import type { TaskList } from './base/background-task.ts';
 import type { OnPeerLogLength } from './repair/anti-entropy-requests.ts';
 import type { MembershipOptions } from './members/membership.ts';
 import type { NodeIdentity } from './peers/identity/node-identity.ts';

@@ -36,9 +36,9 @@ import { ClusterFile, type ClusterState } from '../storage/node-files/cluster-fi
 import { KnownPeers } from '../storage/node-files/known-peers.ts';
 import { beginGeneration } from '../storage/node-files/node-state.ts';
 import type { Store } from '../storage/store.ts';
-import { initialAuthority } from './partition-authority.ts';
+import { initialAuthority } from './replica/partition-authority.ts';
 import type { NodeOptions } from './node-options.ts';
-import { TaskList } from './background-task.ts';
+import { TaskList } from './base/background-task.ts';
 import { DynamoNode } from './node.ts';
 import { ClusterIdentity } from './peers/identity/cluster-identity.ts';
 import { IncarnationCheck } from './peers/identity/incarnation-check.ts';

@@ -1,4 +1,4 @@
-import { LeaseKeeper } from './consensus/lease-keeper.ts';
+import { LeaseKeeper } from './replica/lease-keeper.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defaultTiming, type NodeId } from '../core/config.ts';
@@ -16,11 +16,11 @@ import { ManualClock } from '../../test/support/sim/manual-clock.ts';
 import { SimDisk } from '../sim/disk/sim-disk.ts';
 import { openTestStore } from '../../test/support/storage/log-store-harness.ts';
 import type { LogStore } from '../storage/log-store.ts';
-import type { Counters } from './operator/counters.ts';
+import type { Counters } from './base/counters.ts';
 import { initialVersion } from '../core/cluster/cluster-record.ts';
 import { murmur3 } from '../core/ring/partitioner.ts';
 import { RemoteCalls } from './peers/rpc/remote-calls.ts';
-import type { Replica } from './replica.ts';
+import type { Replica } from './replica/replica.ts';
 import { RequestAge, toTick } from './peers/rpc/request-age.ts';
 import { RequestHandler } from './request-handler.ts';
 import {

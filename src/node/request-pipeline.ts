@@ -10,18 +10,18 @@
 import type { NodeId } from '../core/config.ts';
 import { keyBytes } from '../core/record/key-bytes.ts';
 import { yieldToEventLoop } from '../ports/clock.ts';
-import { AtomicUpdates } from './consensus/atomic-updates.ts';
+import { AtomicUpdates } from './updates/atomic-updates.ts';
 import { countKeys, type KeyCountOptions } from './counts/key-count.ts';
-import type { LocalKnowledge } from './groups/atomic-collect.ts';
+import type { LocalKnowledge } from './transactions/atomic-collect.ts';
 import type { RecordRequests } from './groups/key-migration.ts';
-import { NodeGroups, type NodeGroupsOptions } from './groups/node-groups.ts';
+import { NodeGroups, type NodeGroupsOptions } from './node-groups.ts';
 import type { NodeApi } from './node-api.ts';
-import type { NodeContext } from './node-context.ts';
+import type { NodeContext } from './quorum/node-context.ts';
 import type { NodeOptions } from './node-options.ts';
 import { NotifyingRequests } from './pubsub/key-notifications.ts';
 import type { ClientRequests } from './requests/api/client-request.ts';
-import { ConfirmingRequests } from './requests/confirming-requests.ts';
-import { Coordinator } from './requests/coordinator/coordinator.ts';
+import { ConfirmingRequests } from './coordinator/confirming-requests.ts';
+import { Coordinator } from './coordinator/coordinator.ts';
 import type { DirectCommits } from './transactions/direct/direct-commits.ts';
 import type { NodeServices, EpochState } from './epoch-state.ts';
 

@@ -9,7 +9,7 @@ import { RecordingObserver } from '../../test/support/platform/transport-contrac
 import { ManualClock } from '../../test/support/sim/manual-clock.ts';
 import type { KeyEntry, ScanOutcome } from '../node/requests/api/request-outcomes.ts';
 import { findRedisFiles, RedisLeftovers } from './redis-leftovers.ts';
-import { TaskList } from '../node/background-task.ts';
+import { TaskList } from '../node/base/background-task.ts';
 
 /** What the cluster's scans return: the keys of each page, or no quorum. */
 interface Cluster {

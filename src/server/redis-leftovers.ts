@@ -12,7 +12,7 @@ import { describeRedisFiles } from '../diagnosis/redis-files-text.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Observer } from '../ports/observer.ts';
 import { programLimits } from '../program/program-limits.ts';
-import { BackgroundTask, type TaskList } from '../node/background-task.ts';
+import { BackgroundTask, type TaskList } from '../node/base/background-task.ts';
 import type { NodeApi } from '../node/node-api.ts';
 import type { ScanOutcome, ScanPosition } from '../node/requests/api/request-outcomes.ts';
 import { listFolder } from './join-cluster.ts';

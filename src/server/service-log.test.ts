@@ -4,7 +4,7 @@ import { RecordingObserver } from '../../test/support/platform/transport-contrac
 import { ManualClock } from '../../test/support/sim/manual-clock.ts';
 import type { Readiness } from '../node/operator/readiness.ts';
 import { ServiceLog } from './service-log.ts';
-import { TaskList } from '../node/background-task.ts';
+import { TaskList } from '../node/base/background-task.ts';
 
 const ready: Readiness = { ready: true, read: true, write: true, message: 'all nodes are up' };
 const alone: Readiness = { ready: false, read: false, write: false, message: 'down: n2, n3' };

@@ -10,7 +10,7 @@ import { pluralize } from '../core/text/pluralize.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { LogFields, Observer } from '../ports/observer.ts';
 import type { StatusApi } from '../node/node-api.ts';
-import { BackgroundTask, type TaskList } from '../node/background-task.ts';
+import { BackgroundTask, type TaskList } from '../node/base/background-task.ts';
 import { programLimits } from '../program/program-limits.ts';
 
 export interface ServiceLogOptions {

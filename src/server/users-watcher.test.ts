@@ -9,7 +9,7 @@ import { until } from '../../test/support/wait.ts';
 import { Access } from '../serving/access/access.ts';
 import { hashToken } from '../serving/access/password-hash.ts';
 import { silentObserver, type Observer } from '../ports/observer.ts';
-import { TaskList } from '../node/background-task.ts';
+import { TaskList } from '../node/base/background-task.ts';
 import { programLimits } from '../program/program-limits.ts';
 import { UsersWatcher } from './users-watcher.ts';
 

@@ -13,7 +13,7 @@ import type { Clock } from '../ports/clock.ts';
 import { silentObserver, type Observer } from '../ports/observer.ts';
 import type { UsersSettings } from '../config/cluster-settings.ts';
 import { readNodesFile } from '../config/nodes-file.ts';
-import { BackgroundTask, type TaskList } from '../node/background-task.ts';
+import { BackgroundTask, type TaskList } from '../node/base/background-task.ts';
 import { programLimits } from '../program/program-limits.ts';
 
 export interface UsersWatcherOptions {

@@ -4,7 +4,7 @@
  * stands in for the earlier release.
  */
 
-import { startCaches } from '../node/caches/start-caches.ts';
+import { startCaches } from '../node/start-caches.ts';
 import { NodeProcess } from '../node/node-process.ts';
 import { StoreCaches } from '../storage/caches/store-caches.ts';
 import { openLogStore } from '../storage/log-store.ts';

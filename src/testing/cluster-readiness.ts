@@ -5,7 +5,7 @@
  * A cluster is **settled** when each running node
  * - is ready, so it reaches its read and write quorums;
  * - sees all other running nodes as up;
- * - is in sync, so its "not found" counts toward a read quorum (node/partition-authority.ts);
+ * - is in sync, so its "not found" counts toward a read quorum (node/replica/partition-authority.ts);
  * - has the same cluster id as the others, and has enabled and migrated the key groups of the nodes file. These steps need all members, so
  *   they are left out while one is down.
  *

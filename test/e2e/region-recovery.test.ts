@@ -13,7 +13,7 @@ import { Redis } from 'ioredis';
 
 import { formatAddress } from '../../src/program/address.ts';
 import { callRouteOrUndefined } from '../../src/program/api-client/typed-request.ts';
-import { regionLimits } from '../../src/node/regions/region-limits.ts';
+import { regionLimits } from '../../src/node/base/region-limits.ts';
 import type { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { until } from '../support/wait.ts';
 import { runCommand } from './run-command.ts';

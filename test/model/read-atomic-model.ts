@@ -12,7 +12,7 @@
 import { outOfRange } from '../../src/core/errors.ts';
 import { compareDots, type Dot } from '../../src/core/record/dot.ts';
 import { hasSameValueAs, nextHistory, type VersionWithHistory } from '../../src/core/record/history.ts';
-import { ReadAtomicCut } from '../../src/node/groups/read-atomic-cut.ts';
+import { ReadAtomicCut } from '../../src/node/transactions/read-atomic-cut.ts';
 import { Fingerprint, type Model, type Step } from './search.ts';
 
 export type ReadAtomicRule = 'T9 check' | 'T9 ancestors' | 'T9 short history' | 'T9 inherited';

@@ -6,7 +6,7 @@
 import * as acceptor from '../../src/core/consensus/acceptor.ts';
 import type { Dot } from '../../src/core/record/dot.ts';
 import { determineOutcome, isPlainValue, type WriteOutcome } from '../../src/core/record/history.ts';
-import { quorumSizes, plainWriteQuorum } from '../../src/node/consensus/quorum-sizes.ts';
+import { quorumSizes, plainWriteQuorum } from '../../src/node/quorum/quorum-sizes.ts';
 import { adopt, rewrite, update, type Round, type Version } from './versions.ts';
 
 export interface Quorums {

@@ -16,8 +16,8 @@ import {
   type AcceptorState,
 } from '../../src/core/consensus/acceptor.ts';
 import { Fingerprints } from '../../src/core/record/fingerprint.ts';
-import { quorumSizes } from '../../src/node/consensus/quorum-sizes.ts';
-import { TimestampTally } from '../../src/node/requests/coordinator/timestamp-tally.ts';
+import { quorumSizes } from '../../src/node/quorum/quorum-sizes.ts';
+import { TimestampTally } from '../../src/node/coordinator/timestamp-tally.ts';
 import { toMask } from './linearizable.ts';
 import { Fingerprint, type Model, type Step } from './search.ts';
 import { dotAt } from './timestamps.ts';

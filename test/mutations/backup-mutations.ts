@@ -5,13 +5,13 @@ import type { Mutation } from './mutation.ts';
 const tests = ['src/tools/backup/copy-failure.test.ts'];
 const restore = 'src/tools/backup/restore-folders.ts';
 const restoreTests = ['src/tools/backup/restore-folders.test.ts'];
-const pauseTests = ['src/node/backup/write-pause.test.ts'];
+const pauseTests = ['src/node/replica/write-pause.test.ts'];
 
 export const backupMutations: readonly Mutation[] = [
   {
     name: 'backup-pauses-all-writes',
     guarantee: "a backup holds no write without the client's earlier ones",
-    file: 'src/node/replica.ts',
+    file: 'src/node/replica/replica.ts',
     find: 'if (this.writePause.resumed !== undefined)',
     replace: 'if (this.writePause.resumed !== undefined && incomingRun.records.some(isLedgerKey))',
     tests: pauseTests,
@@ -19,7 +19,7 @@ export const backupMutations: readonly Mutation[] = [
   {
     name: 'backup-pause-is-no-clock-lag',
     guarantee: 'a paused write is not refused for its age',
-    file: 'src/node/replica.ts',
+    file: 'src/node/replica/replica.ts',
     find: 'ageMsMax + pausedMs',
     replace: 'ageMsMax',
     tests: pauseTests,
@@ -27,7 +27,7 @@ export const backupMutations: readonly Mutation[] = [
   {
     name: 'backup-keeps-handed-over-records',
     guarantee: 'a record that is handed over during the cut stays in the copy of its sender',
-    file: 'src/node/replica.ts',
+    file: 'src/node/replica/replica.ts',
     find: 'this.writePause.run(() => this.#store.removeRecord(record))',
     replace: 'this.#store.removeRecord(record)',
     tests: ['src/node/repair/misplaced-data.test.ts'],

@@ -2,13 +2,13 @@
 
 import type { Mutation } from './mutation.ts';
 
-const together = 'src/node/requests/coordinator/coordinator.test.ts';
+const together = 'src/node/coordinator/coordinator.test.ts';
 
 export const batchMutations: readonly Mutation[] = [
   {
     name: 'scanned-group-needs-a-majority',
     guarantee: 'a scan takes a key group without a read only if a majority holds that version',
-    file: 'src/node/requests/coordinator/confirm-versions.ts',
+    file: 'src/node/coordinator/confirm-versions.ts',
     find: ' && held.equalsAt(index, fetched)',
     replace: '',
     tests: ['src/node/groups/group-scan.test.ts'],
@@ -16,7 +16,7 @@ export const batchMutations: readonly Mutation[] = [
   {
     name: 'steps-look-twice',
     guarantee: 'a multi-key read sees all its keys at one moment',
-    file: 'src/node/groups/atomic-collect.ts',
+    file: 'src/node/transactions/atomic-collect.ts',
     find: 'if (shareMoment(all)) return listReads(all);\n    const cut',
     replace: 'if (all.length > 0) return listReads(all);\n    const cut',
     tests: ['src/node/transactions/multi-record.test.ts'],
@@ -24,10 +24,10 @@ export const batchMutations: readonly Mutation[] = [
   {
     name: 'busy-keys-are-read-by-a-round',
     guarantee: 'writers do not starve a multi-key read',
-    file: 'src/node/groups/atomic-collect.ts',
+    file: 'src/node/transactions/atomic-collect.ts',
     find: 'if (failureCount < failuresBeforeRound) return [];',
     replace: 'if (failureCount > 0) return [];',
-    tests: ['src/node/groups/atomic-collect.test.ts'],
+    tests: ['src/node/transactions/atomic-collect.test.ts'],
   },
   {
     name: 'blocking-pop-tries-keys-in-order',
@@ -43,15 +43,15 @@ export const batchMutations: readonly Mutation[] = [
     file: 'src/node/peers/rpc/joined-request.ts',
     find: 'request.isJoinable === true',
     replace: 'true',
-    tests: ['src/node/requests/coordinator/large-reads.test.ts'],
+    tests: ['src/node/coordinator/large-reads.test.ts'],
   },
   {
     name: 'refusal-of-many-names-its-record',
     guarantee: 'the refused record of a batch is named, whichever replica refused it',
-    file: 'src/node/replica.ts',
+    file: 'src/node/replica/replica.ts',
     find: 'index: indexes[refusal.index] ?? refusal.index',
     replace: 'index: refusal.index',
-    tests: ['src/node/replica.test.ts'],
+    tests: ['src/node/replica/replica.test.ts'],
   },
   {
     name: 'together-all-durable',
@@ -64,7 +64,7 @@ export const batchMutations: readonly Mutation[] = [
   {
     name: 'together-differing-replicas',
     guarantee: 'a batched read is not answered from one replica when another differs',
-    file: 'src/node/requests/coordinator/coordinate-read.ts',
+    file: 'src/node/coordinator/coordinate-read.ts',
     find: 'fingerprints.isAuthoritative(index) && fingerprints.equalsAt(index, expected)',
     replace: 'fingerprints.isAuthoritative(index)',
     tests: [together],
@@ -72,15 +72,15 @@ export const batchMutations: readonly Mutation[] = [
   {
     name: 'together-vouching',
     guarantee: 'a non-authoritative reply does not count toward a batched read',
-    file: 'src/node/replica-reads.ts',
+    file: 'src/node/replica/replica-reads.ts',
     find: 'return owns(partition) && isAuthoritative(partition);',
     replace: 'return owns(partition);',
-    tests: ['src/node/replica.test.ts'],
+    tests: ['src/node/replica/replica.test.ts'],
   },
   {
     name: 'together-unsure-is-no-answer',
     guarantee: 'replicas that are not authoritative do not count as agreeing',
-    file: 'src/node/requests/coordinator/coordinate-read.ts',
+    file: 'src/node/coordinator/coordinate-read.ts',
     find: 'fingerprints.isAuthoritative(index) && fingerprints.equalsAt(index, expected)',
     replace: 'fingerprints.equalsAt(index, expected)',
     tests: [together],
@@ -88,15 +88,15 @@ export const batchMutations: readonly Mutation[] = [
   {
     name: 'together-vouching-before-the-store',
     guarantee: 'a read that began before its node became authoritative is not trusted',
-    file: 'src/node/replica-reads.ts',
+    file: 'src/node/replica/replica-reads.ts',
     find: '(resolved) => maskNonAuthoritative(resolved, authorityFlags)',
     replace: '(resolved) => resolved',
-    tests: ['src/node/replica.test.ts'],
+    tests: ['src/node/replica/replica.test.ts'],
   },
   {
     name: 'together-far-future',
     guarantee: 'batched reads do not trust a version from the far future',
-    file: 'src/node/requests/coordinator/coordinate-read.ts',
+    file: 'src/node/coordinator/coordinate-read.ts',
     find: 'if (!isWithinSkew) {',
     replace: 'if (false) {',
     tests: [together],
@@ -121,34 +121,34 @@ export const batchMutations: readonly Mutation[] = [
     name: 'together-owners-share-a-message',
     guarantee:
       'requests whose keys have the same replicas share a message, whatever the order of their preference lists',
-    file: 'src/node/requests/coordinator/request-routes.ts',
+    file: 'src/node/quorum/request-routes.ts',
     find: 'this.#memberIds.filter((member) => nodes.includes(member))',
     replace: '[...nodes]',
-    tests: ['src/node/requests/coordinator/request-routes.test.ts'],
+    tests: ['src/node/quorum/request-routes.test.ts'],
   },
   {
     name: 'together-reads-ask-owners-that-stay',
     guarantee: 'reads of partitions that move need no comparison of all their replicas',
-    file: 'src/node/requests/coordinator/request-routes.ts',
+    file: 'src/node/quorum/request-routes.ts',
     find: 'after.includes(node) || rank === 2 ? rank : 1',
     replace: 'rank',
-    tests: ['src/node/requests/coordinator/request-routes.test.ts'],
+    tests: ['src/node/quorum/request-routes.test.ts'],
   },
   {
     name: 'together-owners-take-turns',
     guarantee: 'batched reads are spread over the replicas that reply equally fast',
-    file: 'src/node/requests/coordinator/request-routes.ts',
+    file: 'src/node/quorum/request-routes.ts',
     find: 'route.orders[route.orderIndex]',
     replace: 'route.orders[0]',
-    tests: ['src/node/requests/coordinator/request-routes.test.ts'],
+    tests: ['src/node/quorum/request-routes.test.ts'],
   },
   {
     name: 'run-is-summed-on-receipt',
     guarantee: 'a run that was corrupted in transit is not stored unchecked',
-    file: 'src/node/replica.ts',
+    file: 'src/node/replica/replica.ts',
     find: 'this.#checksum(incomingRun.source, 0, incomingRun.start, incomingRun.end) === incomingRun.checksum;',
     replace: 'this.#checksum(incomingRun.source, 0, incomingRun.start, incomingRun.end) >= 0;',
-    tests: ['src/node/replica.test.ts'],
+    tests: ['src/node/replica/replica.test.ts'],
   },
   {
     name: 'refused-record-of-a-run-is-not-copied',

@@ -98,10 +98,10 @@ export const cacheMutations: readonly Mutation[] = [
   {
     name: 'reads-wait-for-a-cut',
     guarantee: 'a read waits while only some replicas know that its key was evicted',
-    file: 'src/node/requests/coordinator/read-tally.ts',
+    file: 'src/node/quorum/read-tally.ts',
     find: "return this.#hasDiscarded ? 'retry' : 'fail';",
     replace: "return 'fail';",
-    tests: ['src/node/requests/coordinator/read-tally.test.ts'],
+    tests: ['src/node/quorum/read-tally.test.ts'],
   },
   {
     name: 'ages-by-agreed-time',
@@ -130,7 +130,7 @@ export const cacheMutations: readonly Mutation[] = [
   {
     name: 'running-write-is-reported',
     guarantee: 'a plain write is reported to the nodes that are interested when it ends',
-    file: 'src/node/requests/coordinator/coordinator.ts',
+    file: 'src/node/coordinator/coordinator.ts',
     find: 'this.#writeListener.onWrite(write);',
     replace: ';',
     tests: ['src/node/pubsub/key-notifications.test.ts'],

@@ -11,7 +11,7 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'gossip-announces-clock-step',
     guarantee: 'in a large cluster all nodes learn at once of a clock step',
-    file: 'src/node/peers/liveness/heartbeat.ts',
+    file: 'src/node/peers/heartbeat.ts',
     find: 'return hasClockJumped || state',
     replace: 'return state',
     tests: ['test/simulation/failure-detection.test.ts'],
@@ -116,7 +116,7 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'new-member-waits-for-owner',
     guarantee: 'a new member that has reached no replica acknowledges no write',
-    file: 'src/node/serving-gate.ts',
+    file: 'src/node/requests/admission/serving-gate.ts',
     find: ' || !this.#options.hasVoterReading()',
     replace: '',
     tests: ofSetBack,
@@ -124,15 +124,15 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'floor-promise-by-checked-clock',
     guarantee: 'a closed timestamp uses no clock that a majority has not checked',
-    file: 'src/node/floor/closed-timestamp.ts',
+    file: 'src/node/replica/closed-timestamp.ts',
     find: 'if (!this.#nodeClock.hasMajorityReadings) return 0;',
     replace: '',
-    tests: ['src/node/floor/closed-timestamp.test.ts'],
+    tests: ['src/node/replica/closed-timestamp.test.ts'],
   },
   {
     name: 'ballot-by-checked-clock',
     guarantee: 'a background round uses no clock that a majority has not checked',
-    file: 'src/node/consensus/batch-rounds.ts',
+    file: 'src/node/updates/batch-rounds.ts',
     find: '!nodeContext.nodeClock.hasPeerReading && quorums.prepare > 1',
     replace: 'false',
     tests: ofSetBack,
@@ -140,7 +140,7 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'floor-behind-wall-clock',
     guarantee: 'the floor drops no value before its expiry',
-    file: 'src/node/floor/closed-timestamp.ts',
+    file: 'src/node/replica/closed-timestamp.ts',
     find: 'Math.min(this.#closedMs, this.#clock.wallNow() - this.#lagMs)',
     replace: 'this.#closedMs',
     tests: ofSetBack,
@@ -148,7 +148,7 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'write-awaits-clock-bound',
     guarantee: 'no plain write is sent before its clock bound is saved (B1)',
-    file: 'src/node/requests/coordinator/coordinator.ts',
+    file: 'src/node/coordinator/coordinator.ts',
     find: 'reservation === undefined && this.#timestampQueue.isOpen',
     replace: 'this.#timestampQueue.isOpen',
     tests: ['test/simulation/clocks-and-rebuilds.test.ts'],
@@ -172,7 +172,7 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'ballot-awaits-clock-bound',
     guarantee: 'no ballot is sent before its clock bound is saved (B1)',
-    file: 'src/node/consensus/round.ts',
+    file: 'src/node/updates/round.ts',
     find: '      await reservation;\n',
     replace: '',
     tests: ['test/simulation/clocks-and-rebuilds.test.ts'],
@@ -245,7 +245,7 @@ export const clockMutations: readonly Mutation[] = [
   {
     name: 'wake-probes-at-once',
     guarantee: 'a thawed node knows the time after one round trip (B6)',
-    file: 'src/node/peers/peer-liveness.ts',
+    file: 'src/node/peer-liveness.ts',
     find: 'this.heartbeat.announce([])',
     replace: 'undefined',
     tests: ofSleeps,

@@ -81,7 +81,7 @@ export const clusterIdMutations: readonly Mutation[] = [
   {
     name: 'founding-refuses-requests',
     guarantee: 'empty disks acknowledge no write before they have met all listed nodes',
-    file: 'src/node/serving-gate.ts',
+    file: 'src/node/requests/admission/serving-gate.ts',
     find: 'if (this.foundingRefusal !== undefined) return true;',
     replace: '',
     tests: ['src/node/members/founding.test.ts'],

@@ -7,7 +7,7 @@ const contract = 'src/storage/log-store-contract.test.ts';
 const agreement = 'src/node/consensus/consensus.test.ts';
 const ownersToBe = 'src/node/consensus/pending-replicas.test.ts';
 const corruptKeyTests = 'src/node/consensus/corrupt-keys.test.ts';
-const round = 'src/node/consensus/round.test.ts';
+const round = 'src/node/updates/round.test.ts';
 const runs = 'src/node/consensus/fast-path.test.ts';
 const reservedBallots = 'src/storage/write/consensus-versions.test.ts';
 
@@ -15,7 +15,7 @@ export const consensusMutations: readonly Mutation[] = [
   {
     name: 'direct-write-keeps-order',
     guarantee: 'a write that goes straight to consensus is ordered after earlier plain writes of its key',
-    file: 'src/node/requests/coordinator/write-order.ts',
+    file: 'src/node/coordinator/write-order.ts',
     find: 'if (this.#inFlightCounts[slot] === 0) send();',
     replace: 'if (slot >= 0) send();',
     tests: ['test/simulation/cost-of-requests.test.ts'],
@@ -71,7 +71,7 @@ export const consensusMutations: readonly Mutation[] = [
   {
     name: 'agreement-next-round-for-the-rest',
     guarantee: 'updates that do not fit into one round run in the next',
-    file: 'src/node/consensus/key-queues.ts',
+    file: 'src/node/updates/key-queues.ts',
     find: 'for (const update of this.pending.toReversed()) this.#host.requeue(update);',
     replace: '',
     tests: ['src/node/consensus/consensus.test.ts'],
@@ -79,7 +79,7 @@ export const consensusMutations: readonly Mutation[] = [
   {
     name: 'agreement-told-of-nothing',
     guarantee: 'an update is never applied after its client was told that nothing was changed',
-    file: 'src/node/consensus/round.ts',
+    file: 'src/node/updates/round.ts',
     find: ' || hasSettledUpdate(proposal)',
     replace: '',
     tests: [runs],
@@ -95,7 +95,7 @@ export const consensusMutations: readonly Mutation[] = [
   {
     name: 'agreement-conditions-are-written',
     guarantee: 'a failed condition is confirmed by a rewrite before its client gets the reply',
-    file: 'src/node/consensus/round.ts',
+    file: 'src/node/updates/round.ts',
     find: "if (result === 'chosen') return this.#settleUpdates(proposal, ballot);",
     replace:
       "if (result === 'chosen' || !proposal.roundRecords.some(({ isChanged }) => isChanged)) return this.#settleUpdates(proposal, ballot);",
@@ -104,7 +104,7 @@ export const consensusMutations: readonly Mutation[] = [
   {
     name: 'agreement-reads-settle',
     guarantee: 'a read does not return a version that a later round may still discard',
-    file: 'src/node/requests/coordinator/read-tally.ts',
+    file: 'src/node/quorum/read-tally.ts',
     find: "this.#isBlockedByPromise ||= result === 'CLAIMED';",
     replace: "if (result === 'CLAIMED') this.recordAck(from, writeBack.version);",
     tests: [agreement],
@@ -115,7 +115,7 @@ export const consensusMutations: readonly Mutation[] = [
     file: 'src/core/consensus/acceptor.ts',
     find: 'return isAuthoritative || isPending;',
     replace: 'return true;',
-    tests: ['src/node/replica.test.ts'],
+    tests: ['src/node/replica/replica.test.ts'],
   },
   {
     name: 'agreement-owners-to-be-vote',
@@ -128,10 +128,10 @@ export const consensusMutations: readonly Mutation[] = [
   {
     name: 'agreement-owners-to-be-tell-nothing',
     guarantee: 'stale data on a pending owner is not mistaken for the current value',
-    file: 'src/node/replica.ts',
+    file: 'src/node/replica/replica.ts',
     find: ' && this.#shouldReportRecord(records[index])',
     replace: '',
-    tests: ['src/node/replica.test.ts'],
+    tests: ['src/node/replica/replica.test.ts'],
   },
   {
     name: 'agreement-claims-are-looked-after',
@@ -232,7 +232,7 @@ export const consensusMutations: readonly Mutation[] = [
   {
     name: 'quick-changes-are-looked-for',
     guarantee: 'an update that got no reply is looked up in the history before it is retried',
-    file: 'src/node/consensus/round.ts',
+    file: 'src/node/updates/round.ts',
     find: 'if (key !== undefined) update.addAttempt(',
     replace: "if (key !== undefined && ballot.mode === 'prepared') update.addAttempt(",
     tests: [runs],
@@ -240,7 +240,7 @@ export const consensusMutations: readonly Mutation[] = [
   {
     name: 'quick-changes-never-behind-an-attempt',
     guarantee: 'an update that may have been applied is looked up in the history before it is retried',
-    file: 'src/node/consensus/batch-rounds.ts',
+    file: 'src/node/updates/batch-rounds.ts',
     find: 'else for (const update of batch.pending) update.needsPrepare = true;',
     replace: "else for (const update of batch.pending) update.needsPrepare = result !== 'failed';",
     tests: [round],
@@ -280,7 +280,7 @@ export const consensusMutations: readonly Mutation[] = [
   {
     name: 'quick-changes-confirm-outside-of-the-line',
     guarantee: 'a read that confirms a condition can clear the promises that it meets',
-    file: 'src/node/consensus/round.ts',
+    file: 'src/node/updates/round.ts',
     find: 'this.#batch.unlock();',
     replace: '',
     tests: [runs],
@@ -312,7 +312,7 @@ export const consensusMutations: readonly Mutation[] = [
   {
     name: 'quick-changes-confirmed',
     guarantee: "a condition that fails on one node's copy is confirmed by other replicas",
-    file: 'src/node/consensus/confirm-no-op.ts',
+    file: 'src/node/updates/confirm-no-op.ts',
     find: 'return isSame ? base',
     replace: 'return isSame || chosen !== undefined ? base',
     tests: [scenario],
@@ -320,7 +320,7 @@ export const consensusMutations: readonly Mutation[] = [
   {
     name: 'no-op-is-confirmed-in-its-epoch',
     guarantee: 'an update that changes nothing sees the latest write to a key that has just joined a group',
-    file: 'src/node/consensus/confirm-no-op.ts',
+    file: 'src/node/updates/confirm-no-op.ts',
     find: ' || options.nodeContext.rpc.isStopped',
     replace: '',
     tests: ['src/node/groups/late-epoch.test.ts'],

@@ -67,7 +67,7 @@ export const directCommitMutations: readonly Mutation[] = [
   {
     name: 'direct-reads-wait',
     guarantee: 'D3: a read of a changed key waits for the commit',
-    file: 'src/node/replica-reads.ts',
+    file: 'src/node/replica/replica-reads.ts',
     find: 'if (holds.size === 0) return undefined;',
     replace: 'if (holds.size >= 0) return undefined;',
     tests: [commits],
@@ -75,7 +75,7 @@ export const directCommitMutations: readonly Mutation[] = [
   {
     name: 'direct-waiting-read-keeps-its-keys',
     guarantee: 'D3: a read that waits for a commit may outlive its request',
-    file: 'src/node/replica-reads.ts',
+    file: 'src/node/replica/replica-reads.ts',
     find: 'await this.storedRecords(copies, readOptions);',
     replace: 'await this.storedRecords(keys, readOptions);',
     tests: [commits],

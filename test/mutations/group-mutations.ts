@@ -13,7 +13,7 @@ export const groupMutations: readonly Mutation[] = [
   {
     name: 'groups-late-writes',
     guarantee: 'a write that waited while its group was enabled is not lost outside the group',
-    file: 'src/node/requests/coordinator/request-sender.ts',
+    file: 'src/node/coordinator/request-sender.ts',
     find: 'if (this.#isInGroup(write)) {',
     replace: 'if (false) {',
     tests: [begin],
@@ -22,7 +22,7 @@ export const groupMutations: readonly Mutation[] = [
     name: 'groups-writes-under-way',
     guarantee:
       'a write in flight while its group was enabled is applied in the group, or has already taken effect',
-    file: 'src/node/consensus/atomic-updates.ts',
+    file: 'src/node/updates/atomic-updates.ts',
     find: "if (groupKeys.has(write)) throw new StoreError('BAD_REQUEST', 'the key now belongs to a key group');",
     replace: '',
     tests: [begin],
@@ -54,7 +54,7 @@ export const groupMutations: readonly Mutation[] = [
   {
     name: 'groups-late-reads',
     guarantee: 'a read that waited while its group was enabled finds the key in the group',
-    file: 'src/node/requests/coordinator/request-sender.ts',
+    file: 'src/node/coordinator/request-sender.ts',
     find: 'if (this.#isInGroup(read)) {',
     replace: 'if (false) {',
     tests: [begin],
@@ -70,10 +70,10 @@ export const groupMutations: readonly Mutation[] = [
   {
     name: 'groups-refuse-plain-writes',
     guarantee: 'a replica takes no plain write of a key that is in a group',
-    file: 'src/node/record-validator.ts',
+    file: 'src/node/replica/record-validator.ts',
     find: "if (arrival.path === 'write' && !record.isConsensus) this.#checkUngrouped(record);",
     replace: '',
-    tests: ['src/node/replica.test.ts'],
+    tests: ['src/node/replica/replica.test.ts'],
   },
   {
     name: 'groups-not-begun',
@@ -94,10 +94,10 @@ export const groupMutations: readonly Mutation[] = [
   {
     name: 'serving-latest-record',
     guarantee: 'clients of a node that was away wait until it serves the record of the others',
-    file: 'src/node/serving-gate.ts',
+    file: 'src/node/requests/admission/serving-gate.ts',
     find: '&&\n      !isEpochStale() &&\n      !isAwaitingGroups();',
     replace: ';',
-    tests: ['src/node/serving-gate.test.ts'],
+    tests: ['src/node/requests/admission/serving-gate.test.ts'],
   },
   {
     name: 'groups-look-outside',
@@ -166,7 +166,7 @@ export const groupMutations: readonly Mutation[] = [
   {
     name: 'groups-open-again',
     guarantee: 'keys that no longer keep siblings are looked up outside their groups',
-    file: 'src/node/members/members-service.ts',
+    file: 'src/node/operator/members-service.ts',
     find: 'previousSettings.siblings, previousSettings.groups),\n    wholeGroups: [],\n  };',
     replace: 'previousSettings.siblings, previousSettings.groups) };',
     tests: [siblings],
@@ -230,7 +230,7 @@ export const groupMutations: readonly Mutation[] = [
   {
     name: 'groups-sweep-large-pages',
     guarantee: 'a few large expired values are freed too',
-    file: 'src/node/pages/page-sweep.ts',
+    file: 'src/node/floor/page-sweep.ts',
     find: '+ toleratedCount',
     replace: '+ deadPagesMin',
     tests: ['src/node/groups/expiry-sweep.test.ts'],
@@ -246,9 +246,9 @@ export const groupMutations: readonly Mutation[] = [
   {
     name: 'sweep-revisits-repaired-tree',
     guarantee: 'a page that is found corrupt during or just after the repair of another is repaired too',
-    file: 'src/node/pages/page-sweep.ts',
+    file: 'src/node/floor/page-sweep.ts',
     find: 'const { tree, pages, corruptionCount } = storedTree;',
     replace: 'const { tree, pages, corruptPages: corruptionCount } = storedTree;',
-    tests: ['src/node/pages/page-sweep.test.ts'],
+    tests: ['src/node/floor/page-sweep.test.ts'],
   },
 ];

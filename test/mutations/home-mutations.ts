@@ -9,7 +9,7 @@ export const homeMutations: readonly Mutation[] = [
   {
     name: 'home-request-runs-once',
     guarantee: 'a forwarded request that is duplicated in transit runs once',
-    file: 'src/node/peers/forwarded-requests.ts',
+    file: 'src/node/requests/forwarded-requests.ts',
     find: 'if (serial <= this.#contiguousUpTo || this.#outOfOrderSerials.has(serial)) return false;',
     replace: '',
     tests: scenario,
@@ -17,7 +17,7 @@ export const homeMutations: readonly Mutation[] = [
   {
     name: 'home-lost-answer-is-unknown',
     guarantee: 'a lost reply is never reported as "nothing was changed"',
-    file: 'src/node/peers/forwarded-requests.ts',
+    file: 'src/node/requests/forwarded-requests.ts',
     find: "return { kind: 'unknown', message: `the request was forwarded",
     replace: "return { kind: 'refused', code: 'HOME_AWAY', message: `the request was forwarded",
     tests: scenario,
@@ -66,7 +66,7 @@ export const homeMutations: readonly Mutation[] = [
   {
     name: 'home-hears-who-has-given-up',
     guarantee: 'a blocking command pops nothing for a client that gave up while its home region stalled',
-    file: 'src/node/peers/forwarded-requests.ts',
+    file: 'src/node/requests/forwarded-requests.ts',
     find: "if (outcome.kind === 'unknown') cancel();",
     replace: '',
     tests: ['src/redis/engine/home/forwarded-blocking.test.ts'],

@@ -105,7 +105,7 @@ export const hungDiskMutations: readonly Mutation[] = [
   {
     name: 'hung-disk-bound-not-in-settings',
     guarantee: 'a future bound does not date a change of the settings',
-    file: 'src/node/members/node-membership.ts',
+    file: 'src/node/node-membership.ts',
     find: 'nodeClock.advertisedTimestamp.wallMs',
     replace: 'nodeClock.last.wallMs',
     tests: boundTests,
@@ -113,7 +113,7 @@ export const hungDiskMutations: readonly Mutation[] = [
   {
     name: 'hung-disk-write-deadline',
     guarantee: 'a write that waits for the disk ends at its deadline, and never runs later',
-    file: 'src/node/requests/coordinator/timestamp-queue.ts',
+    file: 'src/node/coordinator/timestamp-queue.ts',
     find: 'refuseExpired(timeoutMs)',
     replace: 'undefined',
     tests,
@@ -121,7 +121,7 @@ export const hungDiskMutations: readonly Mutation[] = [
   {
     name: 'hung-disk-abandoned-write',
     guarantee: 'a write whose client gave up while the disk stalled is not begun',
-    file: 'src/node/requests/coordinator/timestamp-queue.ts',
+    file: 'src/node/coordinator/timestamp-queue.ts',
     find: 'this.#stallDetector.watchSave(reservation);',
     replace: '',
     tests,
@@ -137,7 +137,7 @@ export const hungDiskMutations: readonly Mutation[] = [
   {
     name: 'departed-stamped-on-arrival',
     guarantee: 'a plain write that waits for the disk loses to a newer write',
-    file: 'src/node/requests/coordinator/request-sender.ts',
+    file: 'src/node/coordinator/request-sender.ts',
     find: 'first && { first, count: writes.length, mintedAtMs, usedCount: 0 }',
     replace: 'undefined',
     tests: ['test/simulation/departed-clients.test.ts'],
@@ -145,7 +145,7 @@ export const hungDiskMutations: readonly Mutation[] = [
   {
     name: 'departed-old-timestamp-refused',
     guarantee: 'a plain write is not sent with a timestamp that is older than its timeout',
-    file: 'src/node/requests/coordinator/timestamp-queue.ts',
+    file: 'src/node/coordinator/timestamp-queue.ts',
     find: 'ageMs >= timeoutMs',
     replace: 'timeoutMs < 0',
     tests: ['test/simulation/departed-clients.test.ts'],
@@ -153,26 +153,26 @@ export const hungDiskMutations: readonly Mutation[] = [
   {
     name: 'departed-restamp-keeps-order',
     guarantee: 'a restamped write does not replace the writes behind it',
-    file: 'src/node/requests/coordinator/timestamp-queue.ts',
+    file: 'src/node/coordinator/timestamp-queue.ts',
     find: 'this.#restampCount++;',
     replace: '',
-    tests: ['src/node/requests/coordinator/timestamp-queue.test.ts'],
+    tests: ['src/node/coordinator/timestamp-queue.test.ts'],
   },
   {
     name: 'departed-restamp-below-bound',
     guarantee: 'a new timestamp is below the bound on disk',
-    file: 'src/node/requests/coordinator/timestamp-queue.ts',
+    file: 'src/node/coordinator/timestamp-queue.ts',
     find: 'save = nodeClock.reserve();',
     replace: 'save = undefined;',
-    tests: ['src/node/requests/coordinator/timestamp-queue.test.ts'],
+    tests: ['src/node/coordinator/timestamp-queue.test.ts'],
   },
   {
     name: 'departed-restamp-needs-client',
     guarantee: 'a write whose client has left is not restamped',
-    file: 'src/node/requests/coordinator/timestamp-queue.ts',
+    file: 'src/node/coordinator/timestamp-queue.ts',
     find: 'this.#keepRestampable(held, writes)',
     replace: 'writes',
-    tests: ['src/node/requests/coordinator/timestamp-queue.test.ts'],
+    tests: ['src/node/coordinator/timestamp-queue.test.ts'],
   },
   {
     name: 'departed-behind-overloaded-batch',
@@ -299,7 +299,7 @@ export const hungDiskMutations: readonly Mutation[] = [
     name: 'hung-disk-abandoned-consensus-write',
     guarantee:
       'a plain write that needs consensus is not applied if its client gave up while the disk stalled',
-    file: 'src/node/consensus/atomic-updates.ts',
+    file: 'src/node/updates/atomic-updates.ts',
     find: 'client: write.client,',
     replace: 'client: undefined,',
     tests,
@@ -307,7 +307,7 @@ export const hungDiskMutations: readonly Mutation[] = [
   {
     name: 'hung-disk-abandoned-attempt-is-unknown',
     guarantee: 'an abandoned write that a replica may hold is not reported as refused',
-    file: 'src/node/consensus/atomic-updates.ts',
+    file: 'src/node/updates/atomic-updates.ts',
     find: 'if (earlierAttempt === undefined) return outcome;',
     replace: 'return outcome;',
     tests,
@@ -315,7 +315,7 @@ export const hungDiskMutations: readonly Mutation[] = [
   {
     name: 'hung-disk-write-back-is-hedged',
     guarantee: 'a read does not wait for a write-back to a hung disk',
-    file: 'src/node/requests/coordinator/reconcile-read.ts',
+    file: 'src/node/quorum/reconcile-read.ts',
     find: "      this.#tally.markWriteBack('overdue');\n      this.#fanOut.queryNext();\n",
     replace: '',
     tests,

@@ -2,12 +2,12 @@
 
 import type { Mutation } from './mutation.ts';
 
-const copies = ['src/node/requests/coordinator/separate-copies.test.ts'];
+const copies = ['src/node/coordinator/separate-copies.test.ts'];
 const failover = ['src/node/regions/partial-failover.test.ts'];
 const expiryUpdates = ['src/storage/write/expiry-merger.test.ts'];
 const activeActive = ['src/redis/engine/home/active-active-keys.test.ts'];
 const contention = ['src/node/consensus/contention.test.ts'];
-const blocking = ['src/node/floor/blocking-keys.test.ts'];
+const blocking = ['src/node/replica/blocking-keys.test.ts'];
 
 export const interactionMutations: readonly Mutation[] = [
   {
@@ -29,7 +29,7 @@ export const interactionMutations: readonly Mutation[] = [
   {
     name: 'workers-count-as-one-copy',
     guarantee: 'a hint counts only on a machine that has no other copy of the write',
-    file: 'src/node/requests/coordinator/routing.ts',
+    file: 'src/node/quorum/routing.ts',
     find: 'if (machines === undefined) return !usedNodes.has(node);',
     replace: 'if (replicaIds.length > 0 || machines === undefined) return !usedNodes.has(node);',
     tests: copies,
@@ -93,7 +93,7 @@ export const interactionMutations: readonly Mutation[] = [
   {
     name: 'expiry-hint-confirms-read',
     guarantee: 'a key that was written during an outage stays readable after an expiry update',
-    file: 'src/node/requests/coordinator/reconcile-read.ts',
+    file: 'src/node/quorum/reconcile-read.ts',
     find: 'this.#tally.markUpToDate(node);',
     replace: 'void 0;',
     tests: activeActive,
@@ -221,7 +221,7 @@ export const interactionMutations: readonly Mutation[] = [
   {
     name: 'evicted-trees-are-not-fetched',
     guarantee: 'the hint of an evicted collection does not wait for pages that are gone',
-    file: 'src/node/replica.ts',
+    file: 'src/node/replica/replica.ts',
     find: 'if (record.wallMs <= this.#store.evictionCutoffFor(record)) return true;',
     replace: '',
     tests: blocking,

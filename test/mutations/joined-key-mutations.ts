@@ -3,9 +3,9 @@
 import type { Mutation } from './mutation.ts';
 
 const joined = ['src/node/consensus/joined-records.test.ts'];
-const round = 'src/node/consensus/round.ts';
+const round = 'src/node/updates/round.ts';
 const keyStates = 'src/node/consensus/key-states.ts';
-const batchRounds = 'src/node/consensus/batch-rounds.ts';
+const batchRounds = 'src/node/updates/batch-rounds.ts';
 
 export const joinedKeyMutations: readonly Mutation[] = [
   {
@@ -59,7 +59,7 @@ export const joinedKeyMutations: readonly Mutation[] = [
   {
     name: 'contention-needs-a-quorum',
     guarantee: 'a timeout names contention only if a quorum is answering',
-    file: 'src/node/consensus/atomic-updates.ts',
+    file: 'src/node/updates/atomic-updates.ts',
     find: ' && keys.every(hasQuorum)',
     replace: '',
     tests: joined,
@@ -83,10 +83,10 @@ export const joinedKeyMutations: readonly Mutation[] = [
   {
     name: 'joined-keys-overtake-once',
     guarantee: 'undeclared keys do not starve a waiting transaction',
-    file: 'src/node/consensus/key-queues.ts',
+    file: 'src/node/updates/key-queues.ts',
     find: 'queue.overtaken === queue.waiting[0]',
     replace: 'false as boolean',
-    tests: ['src/node/consensus/key-queues.test.ts'],
+    tests: ['src/node/updates/key-queues.test.ts'],
   },
   {
     name: 'reruns-wait-for-no-queue',
@@ -94,7 +94,7 @@ export const joinedKeyMutations: readonly Mutation[] = [
     file: batchRounds,
     find: 'this.#batch.tryLock(name);',
     replace: 'if (!this.#batch.tryLock(name)) return this.#batch.finish();',
-    tests: ['src/node/consensus/batch-rounds.test.ts'],
+    tests: ['src/node/updates/batch-rounds.test.ts'],
   },
   {
     name: 'reruns-wait-for-no-lease',
@@ -102,7 +102,7 @@ export const joinedKeyMutations: readonly Mutation[] = [
     file: batchRounds,
     find: 'this.#rerunCount === 0 && !refuseYielding',
     replace: '!refuseYielding',
-    tests: ['src/node/consensus/batch-rounds.test.ts'],
+    tests: ['src/node/updates/batch-rounds.test.ts'],
   },
   {
     name: 'contended-intents-take-no-turn',
@@ -118,7 +118,7 @@ export const joinedKeyMutations: readonly Mutation[] = [
     file: batchRounds,
     find: 'if (this.#batch.isMultiRecord) return false;',
     replace: '',
-    tests: ['src/node/consensus/batch-rounds.test.ts'],
+    tests: ['src/node/updates/batch-rounds.test.ts'],
   },
   {
     name: 'turns-end-without-removed-records',
@@ -131,7 +131,7 @@ export const joinedKeyMutations: readonly Mutation[] = [
   {
     name: 'reruns-give-way',
     guarantee: 'reruns do not starve a waiting transaction',
-    file: 'src/node/consensus/key-queues.ts',
+    file: 'src/node/updates/key-queues.ts',
     find: 'this.#mustGiveWay(update)',
     replace: '(false as boolean)',
     tests: joined,

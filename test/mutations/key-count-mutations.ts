@@ -85,7 +85,7 @@ export const keyCountMutations: readonly Mutation[] = [
   {
     name: 'key-count-needs-a-quorum',
     guarantee: 'a count needs R replicas of every partition',
-    file: 'src/node/requests/coordinator/coordinate-count.ts',
+    file: 'src/node/coordinator/coordinate-count.ts',
     find: 'collectCounts(replies, range).length < r',
     replace: 'collectCounts(replies, range).length < 1',
     tests: cluster,
@@ -197,7 +197,7 @@ export const keyCountMutations: readonly Mutation[] = [
   {
     name: 'key-count-scan-resumes-after-its-ranges',
     guarantee: 'a scan of more ranges than one request holds reads them all',
-    file: 'src/node/requests/coordinator/coordinate-scan.ts',
+    file: 'src/node/coordinator/coordinate-scan.ts',
     find: 'end: remaining[partitionCount]?.first',
     replace: 'end: this.#ranges ? undefined : remaining[partitionCount]?.first',
     tests: cluster,

@@ -70,7 +70,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   {
     name: 'replay-lost-disk-has-no-vote',
     guarantee: 'a replica that has lost its disk does not decide the outcome of a replayed write',
-    file: 'src/node/record-validator.ts',
+    file: 'src/node/replica/record-validator.ts',
     find: "if (arrival.path === 'replay') this.checkCanVote(record);",
     replace: '',
     tests: ofReplay,
@@ -102,7 +102,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   {
     name: 'replay-into-groups',
     guarantee: 'a late write reaches the group that its key has joined',
-    file: 'src/node/groups/node-groups.ts',
+    file: 'src/node/node-groups.ts',
     find: 'return groupKey === undefined ? Promise',
     replace: 'return groupKey === undefined || write.length > 0 ? Promise',
     tests: ofGroups,
@@ -190,7 +190,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   {
     name: 'late-group-survives-a-rebuild',
     guarantee: 'a replica that is being rebuilt does not replace a group by a plain write of its name',
-    file: 'src/node/record-validator.ts',
+    file: 'src/node/replica/record-validator.ts',
     find: 'if (hintFor === undefined && !record.isConsensus) this.#checkPreservesGroup(record);',
     replace: '',
     tests: ofGroups,
@@ -294,7 +294,7 @@ export const lateWriteMutations: readonly Mutation[] = [
   {
     name: 'replay-abort-proves-nothing',
     guarantee: 'a read does not return a before image merely because the record says aborted',
-    file: 'src/node/transactions/ledger-reads.ts',
+    file: 'src/node/quorum/ledger-reads.ts',
     find: 'if (ledgerRead.entry?.isCommitted === true) return toOutcome(after);',
     replace:
       'if (ledgerRead.entry !== undefined) return toOutcome(ledgerRead.entry.isCommitted ? after : decodeIntent(intent).before);',

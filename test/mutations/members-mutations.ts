@@ -47,7 +47,7 @@ export const membersMutations: readonly Mutation[] = [
     name: 'nodes-file-gives-partitions',
     guarantee:
       'after an edited nodes file, a new owner reports no key as missing or stale that an old owner has yet to hand off',
-    file: 'src/node/partition-authority.ts',
+    file: 'src/node/replica/partition-authority.ts',
     find: 'return !mayHaveFormerOwners || this.#isHandedOver(partition, syncingPartition, isUp);',
     replace: 'return true;',
     tests: ['src/node/nodes-file-change.test.ts'],
@@ -153,7 +153,7 @@ export const membersMutations: readonly Mutation[] = [
   {
     name: 'members-repeated-write-keeps-its-dot',
     guarantee: 'a write that is sent again after the replicas have changed takes effect once',
-    file: 'src/node/requests/coordinator/request-sender.ts',
+    file: 'src/node/coordinator/request-sender.ts',
     find: 'this.#sendPlain([write], elapsedMs, onDone, outcome.dot);',
     replace: 'this.#sendPlain([write], elapsedMs, onDone);',
     tests: ['src/node/members/members.test.ts'],
@@ -161,7 +161,7 @@ export const membersMutations: readonly Mutation[] = [
   {
     name: 'members-late-answers-are-void',
     guarantee: 'an answer that comes after the replicas have changed counts for nothing',
-    file: 'src/node/requests/coordinator/request-sender.ts',
+    file: 'src/node/coordinator/request-sender.ts',
     find: 'return !this.#isStopping && (rpc.isStopped || (rpc.isEpochStale && isFailure));',
     replace: 'return !this.#isStopping && (rpc.isStopped || rpc.isEpochStale) && isFailure;',
     tests: ['src/node/members/members.test.ts'],
@@ -185,10 +185,10 @@ export const membersMutations: readonly Mutation[] = [
   {
     name: 'members-shown-versions-are-held-by-both',
     guarantee: 'the version that a read returns is held by R of the new owners too',
-    file: 'src/node/requests/coordinator/read-tally.ts',
+    file: 'src/node/quorum/read-tally.ts',
     find: 'return minCount(this.#sumVotes(',
     replace: 'return 0xffff & (this.#sumVotes(',
-    tests: ['src/node/requests/coordinator/read-tally.test.ts'],
+    tests: ['src/node/quorum/read-tally.test.ts'],
   },
   {
     name: 'members-owners-to-be-vouch-for-nothing',
@@ -196,7 +196,7 @@ export const membersMutations: readonly Mutation[] = [
     file: 'src/core/ring/quorum.ts',
     find: '(before.includes(nodeId) ? oldSetVote : 0)',
     replace: '(replicaIds.includes(nodeId) ? oldSetVote : 0)',
-    tests: ['src/node/requests/coordinator/coordinate-read.test.ts'],
+    tests: ['src/node/coordinator/coordinate-read.test.ts'],
   },
   {
     name: 'members-compare-with-enough-owners',
@@ -204,15 +204,15 @@ export const membersMutations: readonly Mutation[] = [
     file: 'src/core/cluster/cluster-record.ts',
     find: 'return Math.min(replicaCount, n - Math.min(r, w, Math.floor(n / 2) + 1) + 1);',
     replace: 'return Math.min(replicaCount, n - Math.min(r, w, Math.floor(n / 2) + 1));',
-    tests: ['src/node/partition-authority.test.ts'],
+    tests: ['src/node/replica/partition-authority.test.ts'],
   },
   {
     name: 'members-compare-anew-for-each-move',
     guarantee: 'what was fetched for an earlier move does not count for the next one',
-    file: 'src/node/partition-authority.ts',
+    file: 'src/node/replica/partition-authority.ts',
     find: '({ partition, isNewReplica }) => !isNewReplica && authoritativePartitions.has(partition),',
     replace: '({ partition }) => authoritativePartitions.has(partition),',
-    tests: ['src/node/partition-authority.test.ts'],
+    tests: ['src/node/replica/partition-authority.test.ts'],
   },
   {
     name: 'members-old-plans-are-refused',
@@ -225,7 +225,7 @@ export const membersMutations: readonly Mutation[] = [
   {
     name: 'members-lost-copies-are-refused',
     guarantee: 'a change that may lose writes is refused, and names the partitions',
-    file: 'src/node/members/members-service.ts',
+    file: 'src/node/operator/members-service.ts',
     find: 'if (endangeredPartitions.length === 0 || options.acceptLoss) return next;',
     replace: 'if (endangeredPartitions.length >= 0 || options.acceptLoss) return next;',
     tests: ['src/node/members/members.test.ts'],
@@ -258,7 +258,7 @@ export const membersMutations: readonly Mutation[] = [
   {
     name: 'raise-n-apply-checks-members',
     guarantee: 'n rises only once every member has the new quorums',
-    file: 'src/node/members/members-service.ts',
+    file: 'src/node/operator/members-service.ts',
     find: 'checkMemberQuorums({ record, next, otherRegions: regions.peers.clusterRecords }, config, reports);',
     replace: '',
     tests: ['src/node/members/raising-n.test.ts'],
@@ -306,7 +306,7 @@ export const membersMutations: readonly Mutation[] = [
   {
     name: 'raise-n-forced-removal',
     guarantee: 'a forced removal does not raise n past the checks of apply',
-    file: 'src/node/members/members-service.ts',
+    file: 'src/node/operator/members-service.ts',
     find: 'removeLostMembers(record, lostIds, replicaCount)',
     replace: 'removeLostMembers(record, lostIds, config.quorum.n)',
     tests: ['src/node/members/raising-n.test.ts'],
@@ -314,7 +314,7 @@ export const membersMutations: readonly Mutation[] = [
   {
     name: 'raise-n-no-new-region',
     guarantee: 'no region is added while n is being raised',
-    file: 'src/node/regions/regions-service.ts',
+    file: 'src/node/operator/regions-service.ts',
     find: 'isRaisingN(membership.record, this.#options.config.quorum)',
     replace: 'false',
     tests: ['src/node/members/raising-n.test.ts'],

@@ -321,7 +321,7 @@ export const migrationMutations: readonly Mutation[] = [
   {
     name: 'export-retains-pages',
     guarantee: 'the pages of a version are kept while an export reads it',
-    file: 'src/node/pages/page-sweep.ts',
+    file: 'src/node/floor/page-sweep.ts',
     find: 'this.#nodeContext.pages.retained?.has(tree) === true',
     replace: 'false',
     tests: ['src/node/pages/large-values.test.ts'],

@@ -135,7 +135,7 @@ export const operatorMutations: readonly Mutation[] = [
   {
     name: 'arrival-of-what-changed',
     guarantee: 'why reports how a version first arrived, not who sent it again',
-    file: 'src/node/replica.ts',
+    file: 'src/node/replica/replica.ts',
     find: 'if (result.changed) {',
     replace: 'if (!result.changed) this.recordArrival(record, origin, wallMs);\n    if (result.changed) {',
     tests: ['src/node/request-handler.test.ts'],
@@ -143,10 +143,10 @@ export const operatorMutations: readonly Mutation[] = [
   {
     name: 'arrival-of-this-very-version',
     guarantee: 'the origin of one version is not reported for another',
-    file: 'src/node/arrival-log.ts',
+    file: 'src/node/replica/arrival-log.ts',
     find: 'needle.every((word, index) => words[offset + index] === word)',
     replace: 'needle[1] === words[offset + 1]',
-    tests: ['src/node/arrival-log.test.ts'],
+    tests: ['src/node/replica/arrival-log.test.ts'],
   },
   {
     name: 'level-needs-every-owner',
@@ -287,9 +287,9 @@ export const operatorMutations: readonly Mutation[] = [
   {
     name: 'recovered-task-is-no-finding',
     guarantee: 'a task is no longer reported once it has succeeded',
-    file: 'src/node/background-task.ts',
+    file: 'src/node/base/background-task.ts',
     find: 'this.#failureCount = 0;',
     replace: '',
-    tests: ['src/node/background-task.test.ts'],
+    tests: ['src/node/base/background-task.test.ts'],
   },
 ];

@@ -5,7 +5,7 @@ import type { Mutation } from './mutation.ts';
 const contract = 'src/storage/log-store-contract.test.ts';
 const trees = 'src/node/pages/tree-completeness.test.ts';
 const running = 'src/node/pages/large-values.test.ts';
-const sweep = 'src/node/pages/page-sweep.test.ts';
+const sweep = 'src/node/floor/page-sweep.test.ts';
 
 export const pageMutations: readonly Mutation[] = [
   {
@@ -19,7 +19,7 @@ export const pageMutations: readonly Mutation[] = [
   {
     name: 'pages-no-version-without',
     guarantee: 'a replica accepts a version only if it has all its pages',
-    file: 'src/node/replica.ts',
+    file: 'src/node/replica/replica.ts',
     find: 'hasMissingPages ? this.#storeTrees(run, arrival) : ',
     replace: '',
     tests: [running],
@@ -51,7 +51,7 @@ export const pageMutations: readonly Mutation[] = [
   {
     name: 'pages-marked-from-decided',
     guarantee: 'pages are purged only behind a chosen version',
-    file: 'src/node/pages/page-sweep.ts',
+    file: 'src/node/floor/page-sweep.ts',
     find: 'return (await this.#hasLocally(chosenRecord)) ? chosenRecord : undefined;',
     replace: 'return chosenRecord;',
     tests: [sweep],

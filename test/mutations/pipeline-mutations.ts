@@ -166,7 +166,7 @@ export const pipelineMutations: readonly Mutation[] = [
   {
     name: 'pipeline-merge-yields',
     guarantee: 'a merge is refused if it finds a contended record',
-    file: 'src/node/consensus/yielding-updates.ts',
+    file: 'src/node/updates/yielding-updates.ts',
     find: 'request.yieldsToContention === true',
     replace: 'false',
     tests: merges,
@@ -222,7 +222,7 @@ export const pipelineMutations: readonly Mutation[] = [
   {
     name: 'simulator-finds-failing-large-reads',
     guarantee: 'the simulator sees reads fail on a healthy cluster while large values are rewritten',
-    file: 'src/node/requests/coordinator/reconcile-read.ts',
+    file: 'src/node/quorum/reconcile-read.ts',
     find: 'return await request.readLarge(attempt.omittedBytes);',
     replace:
       "return { kind: 'unavailable', code: 'QUORUM_NOT_MET', message: 'too large', answered: 0, required: 2 };",

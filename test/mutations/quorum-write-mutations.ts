@@ -2,18 +2,18 @@
 
 import type { Mutation } from './mutation.ts';
 
-const flow = 'src/node/requests/coordinator/coordinate-write.ts';
-const tally = 'src/node/requests/coordinator/write-tally.ts';
-const hints = 'src/node/requests/coordinator/write-hints.ts';
+const flow = 'src/node/coordinator/coordinate-write.ts';
+const tally = 'src/node/coordinator/write-tally.ts';
+const hints = 'src/node/coordinator/write-hints.ts';
 
 export const quorumWriteMutations: readonly Mutation[] = [
   {
     name: 'w-is-confirmed-after-a-round',
     guarantee: "a write that runs as a Paxos round is on as many disks as its request's w",
-    file: 'src/node/requests/confirming-requests.ts',
+    file: 'src/node/coordinator/confirming-requests.ts',
     find: 'outcome.acknowledged >= w',
     replace: 'true',
-    tests: ['src/node/requests/confirming-requests.test.ts'],
+    tests: ['src/node/coordinator/confirming-requests.test.ts'],
   },
   {
     name: 'every-owner-gets-a-hint',
@@ -21,7 +21,7 @@ export const quorumWriteMutations: readonly Mutation[] = [
     file: hints,
     find: 'config.hintedHandoff === false ||',
     replace: 'true ||',
-    tests: ['src/node/node-context.test.ts'],
+    tests: ['src/node/quorum/node-context.test.ts'],
   },
   {
     name: 'late-refusal-keeps-the-hint',
@@ -29,7 +29,7 @@ export const quorumWriteMutations: readonly Mutation[] = [
     file: flow,
     find: 'if (failures?.has(write) !== true) write',
     replace: 'write',
-    tests: ['src/node/requests/coordinator/slow-replica.test.ts'],
+    tests: ['src/node/coordinator/slow-replica.test.ts'],
   },
   {
     name: 'down-owner-gets-every-hint',
@@ -38,7 +38,7 @@ export const quorumWriteMutations: readonly Mutation[] = [
     file: hints,
     find: '!isNeededForQuorum && isUp(replicaId) &&',
     replace: '!isNeededForQuorum &&',
-    tests: ['src/node/requests/coordinator/slow-replica.test.ts'],
+    tests: ['src/node/coordinator/slow-replica.test.ts'],
   },
   {
     name: 'owners-have-their-time',
@@ -46,7 +46,7 @@ export const quorumWriteMutations: readonly Mutation[] = [
     file: flow,
     find: 'Math.max(this.#batch.timeoutMs, config.timing.requestTimeoutMs);',
     replace: 'this.#batch.timeoutMs;',
-    tests: ['src/node/requests/coordinator/slow-replica.test.ts'],
+    tests: ['src/node/coordinator/slow-replica.test.ts'],
   },
   {
     name: 'hinted-write-waits-for-earlier-round',
@@ -54,7 +54,7 @@ export const quorumWriteMutations: readonly Mutation[] = [
     file: flow,
     find: "else if (decision === 'acknowledge')",
     replace: 'else',
-    tests: ['src/node/requests/coordinator/write-order.test.ts'],
+    tests: ['src/node/coordinator/write-order.test.ts'],
   },
   {
     name: 'agreement-hints-acknowledge-no-plain-write',
@@ -94,7 +94,7 @@ export const quorumWriteMutations: readonly Mutation[] = [
     file: flow,
     find: '[hints.readdress(write, target)]',
     replace: '[]',
-    tests: ['src/node/requests/coordinator/separate-copies.test.ts'],
+    tests: ['src/node/coordinator/separate-copies.test.ts'],
   },
   {
     name: 'hinted-expiry-update-stays-in-its-region',
@@ -110,7 +110,7 @@ export const quorumWriteMutations: readonly Mutation[] = [
     file: tally,
     find: 'this.ackCount >= this.#quorums.w',
     replace: 'this.ackCount > 0',
-    tests: ['src/node/requests/coordinator/coordinator.test.ts'],
+    tests: ['src/node/coordinator/coordinator.test.ts'],
   },
   {
     name: 'together-refusal-is-no-acknowledgement',
@@ -118,7 +118,7 @@ export const quorumWriteMutations: readonly Mutation[] = [
     file: flow,
     find: 'if (result.refusals.length === 0) return',
     replace: 'if (result.refusals.length < writes.length) return',
-    tests: ['src/node/requests/coordinator/coordinator.test.ts'],
+    tests: ['src/node/coordinator/coordinator.test.ts'],
   },
   {
     name: 'together-hints',
@@ -126,7 +126,7 @@ export const quorumWriteMutations: readonly Mutation[] = [
     file: flow,
     find: 'else message.writes.push(write);',
     replace: '',
-    tests: ['src/node/requests/coordinator/coordinator.test.ts'],
+    tests: ['src/node/coordinator/coordinator.test.ts'],
   },
   {
     name: 'routes-refuse-unmet-w',

@@ -8,7 +8,7 @@ export const regionMutations: readonly Mutation[] = [
   {
     name: 'held-write-follows-failover',
     guarantee: 'a write that the new home region acknowledges is stamped after the failover',
-    file: 'src/node/requests/coordinator/timestamp-queue.ts',
+    file: 'src/node/coordinator/timestamp-queue.ts',
     find: ' || haveRegionsChanged',
     replace: '',
     tests: ['src/node/regions/partial-failover.test.ts'],
@@ -33,24 +33,24 @@ export const regionMutations: readonly Mutation[] = [
     name: 'region-empty-disks-prove-nothing',
     guarantee:
       'replicas that have lost too much compare with the other region before they become authoritative',
-    file: 'src/node/partition-authority.ts',
+    file: 'src/node/replica/partition-authority.ts',
     find: '(areAllCompared && remoteReplicas(partition)?.every(isEnough) === true)',
     replace: 'areAllCompared',
-    tests: ['src/node/partition-authority.test.ts'],
+    tests: ['src/node/replica/partition-authority.test.ts'],
   },
   {
     name: 'region-absent-owners-are-awaited',
     guarantee:
       'another region cannot stand in for a replica that is down and may have the only copy of a write',
-    file: 'src/node/partition-authority.ts',
+    file: 'src/node/replica/partition-authority.ts',
     find: '(areAllCompared && remoteReplicas(',
     replace: '(remoteReplicas(',
-    tests: ['src/node/partition-authority.test.ts'],
+    tests: ['src/node/replica/partition-authority.test.ts'],
   },
   {
     name: 'region-writes-go-home',
     guarantee: 'a follower region creates no version for a write',
-    file: 'src/node/requests/coordinator/request-sender.ts',
+    file: 'src/node/coordinator/request-sender.ts',
     find: '? validateHome(homes?.getHome(write))',
     replace: '? undefined',
     tests: twoRegions,
@@ -131,7 +131,7 @@ export const regionMutations: readonly Mutation[] = [
   {
     name: 'region-steps-ask-for-homes',
     guarantee: 'no transaction depends on an active-active key, even one that it asks for late',
-    file: 'src/node/consensus/round.ts',
+    file: 'src/node/updates/round.ts',
     find: 'if (problem !== undefined) update.fail(problem);',
     replace: '',
     tests: ['src/node/regions/active-active.test.ts'],
@@ -357,7 +357,7 @@ export const regionMutations: readonly Mutation[] = [
   {
     name: 'region-moves-wait-for-hints',
     guarantee: 'a prefix changes its home only once the hints of its failover are delivered',
-    file: 'src/node/regions/regions-service.ts',
+    file: 'src/node/operator/regions-service.ts',
     find: 'guardHints?.(record);',
     replace: 'void guardHints;',
     tests: ['src/node/regions/moves-after-failover.test.ts'],
@@ -365,7 +365,7 @@ export const regionMutations: readonly Mutation[] = [
   {
     name: 'region-settings-wait-for-hints',
     guarantee: 'siblings and groups change only once the hints of a failover are delivered',
-    file: 'src/node/members/members-service.ts',
+    file: 'src/node/operator/members-service.ts',
     find: 'guardHints?.(record);',
     replace: 'void guardHints;',
     tests: ['src/node/regions/moves-after-failover.test.ts'],
@@ -381,7 +381,7 @@ export const regionMutations: readonly Mutation[] = [
   {
     name: 'region-rebuild-drops-late-transactions',
     guarantee: 'a rebuild applies no unreplicated transaction while a replica is intact',
-    file: 'src/node/partition-authority.ts',
+    file: 'src/node/replica/partition-authority.ts',
     find: "states.includes('yes') ? 'intact' : 'lost'",
     replace: "'lost'",
     tests: ['src/node/regions/failover-rebuilds.test.ts'],
@@ -413,7 +413,7 @@ export const regionMutations: readonly Mutation[] = [
   {
     name: 'removal-needs-accept-loss',
     guarantee: 'removing a region drops active-active writes only with --accept-loss',
-    file: 'src/node/regions/regions-service.ts',
+    file: 'src/node/operator/regions-service.ts',
     find: 'unreplicatedKeys !== undefined && !acceptLoss',
     replace: 'false',
     tests: ['src/node/regions/removed-region.test.ts'],
@@ -437,7 +437,7 @@ export const regionMutations: readonly Mutation[] = [
   {
     name: 'reconnect-fences-the-region',
     guarantee: 'a restored home serves no reads or atomic updates once regions add has checked it',
-    file: 'src/node/regions/regions-service.ts',
+    file: 'src/node/operator/regions-service.ts',
     find: 'if (rebuild) await this.#startRebuild();',
     replace: '',
     tests: ['src/node/regions/region-fence.test.ts'],
@@ -445,7 +445,7 @@ export const regionMutations: readonly Mutation[] = [
   {
     name: 'new-region-forgets-purged-tombstones',
     guarantee: 'a tombstone that a new region has purged deletes no key of the home region',
-    file: 'src/node/members/node-membership.ts',
+    file: 'src/node/node-membership.ts',
     find: 'if (store.status().collectedBytes > 0) await store.compactNow();',
     replace: '',
     tests: ['src/node/regions/region-fence.test.ts'],
@@ -453,7 +453,7 @@ export const regionMutations: readonly Mutation[] = [
   {
     name: 'new-region-keeps-no-purged-tombstone',
     guarantee: 'a node whose log still holds a purged tombstone joins no region',
-    file: 'src/node/members/node-membership.ts',
+    file: 'src/node/node-membership.ts',
     find: 'if (store.status().collectedBytes > 0) {',
     replace: 'if (false) {',
     tests: ['src/node/regions/region-fence.test.ts'],

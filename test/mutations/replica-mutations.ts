@@ -2,7 +2,7 @@
 
 import type { Mutation } from './mutation.ts';
 
-const nodeContext = 'src/node/node-context.test.ts';
+const nodeContext = 'src/node/quorum/node-context.test.ts';
 const stories = 'src/sim/stories/stories.test.ts';
 
 export const replicaMutations: readonly Mutation[] = [
@@ -41,34 +41,34 @@ export const replicaMutations: readonly Mutation[] = [
   {
     name: 'read-quorum',
     guarantee: 'a read needs R replies, not fewer',
-    file: 'src/node/requests/coordinator/read-tally.ts',
+    file: 'src/node/quorum/read-tally.ts',
     find: 'return this.authoritativeCount >= this.required;',
     replace: 'return this.authoritativeCount >= this.required - 1;',
-    tests: ['src/node/requests/coordinator/read-tally.test.ts', stories],
+    tests: ['src/node/quorum/read-tally.test.ts', stories],
   },
   {
     name: 'read-counts-each-replica-once',
     guarantee: 'a replica that answers a read twice counts once',
-    file: 'src/node/requests/coordinator/read-tally.ts',
+    file: 'src/node/quorum/read-tally.ts',
     find: 'this.#replies.set(reply.from, reply);',
     replace: 'this.#replies.set(String(this.#replies.size) as NodeId, reply);',
-    tests: ['src/node/requests/coordinator/read-tally.test.ts'],
+    tests: ['src/node/quorum/read-tally.test.ts'],
   },
   {
     name: 'hint-counts-once',
     guarantee: 'a node that holds a write counts once, although it also keeps a hint of it',
-    file: 'src/node/requests/coordinator/routing.ts',
+    file: 'src/node/quorum/routing.ts',
     find: 'isCounted: !strict && isSeparateCopy(nodeId, preference, usedNodes) };',
     replace: 'isCounted: !strict };',
-    tests: ['src/node/requests/coordinator/routing.test.ts', nodeContext],
+    tests: ['src/node/quorum/routing.test.ts', nodeContext],
   },
   {
     name: 'strict-counts-owners',
     guarantee: 'under a strict quorum hints do not count',
-    file: 'src/node/requests/coordinator/routing.ts',
+    file: 'src/node/quorum/routing.ts',
     find: 'isCounted: !strict && isSeparateCopy(nodeId, preference, usedNodes) };',
     replace: 'isCounted: !usedNodes.has(nodeId) };',
-    tests: ['src/node/requests/coordinator/routing.test.ts', stories],
+    tests: ['src/node/quorum/routing.test.ts', stories],
   },
   {
     name: 'merge-tells-of-refusals',
@@ -81,26 +81,26 @@ export const replicaMutations: readonly Mutation[] = [
   {
     name: 'handed-over-synced',
     guarantee: 'a handed-over record is fsynced before its sender deletes it, at every durability level',
-    file: 'src/node/replica.ts',
+    file: 'src/node/replica/replica.ts',
     find: 'await this.#store.sync();',
     replace: '',
-    tests: ['src/node/replica-handover.test.ts'],
+    tests: ['src/node/replica/replica-handover.test.ts'],
   },
   {
     name: 'handed-over-sync-failed',
     guarantee: 'a handed-over record is refused if its fsync fails',
-    file: 'src/node/replica.ts',
+    file: 'src/node/replica/replica.ts',
     find: 'return records.map((_, index) => this.#toRefusal(index, error));',
     replace: 'return refusals;',
-    tests: ['src/node/replica-handover.test.ts'],
+    tests: ['src/node/replica/replica-handover.test.ts'],
   },
   {
     name: 'late-acknowledgement-not-synced',
     guarantee: 'a hint stays when the late acknowledgement of its replica is for a copy that is not synced',
-    file: 'src/node/replica.ts',
+    file: 'src/node/replica/replica.ts',
     find: 'if (!this.#store.syncsBeforeAck) return;',
     replace: '',
-    tests: ['src/node/replica-handover.test.ts'],
+    tests: ['src/node/replica/replica-handover.test.ts'],
   },
   {
     name: 'own-pause-blames-nobody',
@@ -113,15 +113,15 @@ export const replicaMutations: readonly Mutation[] = [
   {
     name: 'silent-replica-replaced',
     guarantee: 'a read continues when a replica falls silent',
-    file: 'src/node/requests/coordinator/read-fan-out.ts',
+    file: 'src/node/quorum/read-fan-out.ts',
     find: 'if (this.#unqueriedNodes.length > 0 && this.#canQueryAnother()) this.queryNext();',
     replace: '',
-    tests: ['src/node/requests/coordinator/coordinate-read.test.ts'],
+    tests: ['src/node/coordinator/coordinate-read.test.ts'],
   },
   {
     name: 'lost-is-not-vouched-for',
     guarantee: 'a node whose disk has lost an acknowledged write is not authoritative',
-    file: 'src/node/replica-reads.ts',
+    file: 'src/node/replica/replica-reads.ts',
     find: 'if (!isAuthoritative(partition)) markNonAuthoritative(result, position);',
     replace: '',
     tests: ['src/node/request-handler.test.ts'],
@@ -137,7 +137,7 @@ export const replicaMutations: readonly Mutation[] = [
   {
     name: 'checksum-on-receipt',
     guarantee: 'a record that was corrupted in transit is refused, not stored',
-    file: 'src/node/record-validator.ts',
+    file: 'src/node/replica/record-validator.ts',
     find: 'if (verifyRecord(record, this.#checksum)) return;',
     replace: 'if (record.length > 0) return;',
     tests: ['src/node/request-handler.test.ts'],
@@ -145,15 +145,15 @@ export const replicaMutations: readonly Mutation[] = [
   {
     name: 'checksum-of-answer',
     guarantee: 'a record that was corrupted in transit to the coordinator is not returned to the client',
-    file: 'src/node/requests/coordinator/reconcile-read.ts',
+    file: 'src/node/quorum/reconcile-read.ts',
     find: 'return from === config.id || isIntact(this.#nodeContext, record, this.#request.key);',
     replace: 'return true;',
-    tests: ['src/node/requests/coordinator/coordinate-read.test.ts'],
+    tests: ['src/node/coordinator/coordinate-read.test.ts'],
   },
   {
     name: 'owner-check',
     guarantee: 'a record is stored only by a replica of its key, or as a hint for one',
-    file: 'src/node/record-validator.ts',
+    file: 'src/node/replica/record-validator.ts',
     find: 'if (!this.#replica.owns(record.token, replicaId)) {',
     replace: 'if (record.bytes.length === 0) {',
     tests: [nodeContext],
@@ -161,7 +161,7 @@ export const replicaMutations: readonly Mutation[] = [
   {
     name: 'skew-refused-on-write',
     guarantee: 'a version with a timestamp too far ahead is refused, not stored',
-    file: 'src/node/record-validator.ts',
+    file: 'src/node/replica/record-validator.ts',
     find: 'if (!this.#nodeClock.observe(record, wallMs)) {',
     replace: 'if (!this.#nodeClock.observe(record, wallMs) && record.length === 0) {',
     tests: [nodeContext, stories],
@@ -169,10 +169,10 @@ export const replicaMutations: readonly Mutation[] = [
   {
     name: 'skew-refused-on-read',
     guarantee: 'a version with a timestamp too far ahead does not win a read',
-    file: 'src/node/requests/coordinator/reconcile-read.ts',
+    file: 'src/node/quorum/reconcile-read.ts',
     find: 'if (!nodeClock.observe(record)) {',
     replace: 'if (!nodeClock.observe(record) && from === undefined) {',
-    tests: ['src/node/requests/coordinator/coordinate-read.test.ts'],
+    tests: ['src/node/coordinator/coordinate-read.test.ts'],
   },
   {
     name: 'skew-not-adopted',
@@ -210,7 +210,7 @@ export const replicaMutations: readonly Mutation[] = [
   {
     name: 'context-observed',
     guarantee: 'a write is refused unless it gets a later timestamp than its causal context',
-    file: 'src/node/requests/coordinator/request-sender.ts',
+    file: 'src/node/coordinator/request-sender.ts',
     find: 'if (causalContext !== undefined && !this.#canFollow(causalContext, arrival)) {',
     replace: 'if (causalContext !== undefined && causalContext.wallMs < 0) {',
     tests: [nodeContext],
@@ -362,7 +362,7 @@ export const replicaMutations: readonly Mutation[] = [
   {
     name: 'write-back',
     guarantee: 'a read never misses a version that an earlier read has returned',
-    file: 'src/node/requests/coordinator/read-tally.ts',
+    file: 'src/node/quorum/read-tally.ts',
     find: "if (this.upToDateCount >= this.required) return 'answer';",
     replace: "return 'answer';",
     tests: [nodeContext, stories],
@@ -370,26 +370,26 @@ export const replicaMutations: readonly Mutation[] = [
   {
     name: 'write-back-overtaken',
     guarantee: 'a read switches to a newer version that appears while an older one is written back',
-    file: 'src/node/requests/coordinator/read-tally.ts',
+    file: 'src/node/quorum/read-tally.ts',
     find: 'this.#writeBack.hasLaterReply = true;',
     replace: 'void 0;',
-    tests: ['src/node/requests/coordinator/coordinate-read.test.ts'],
+    tests: ['src/node/coordinator/coordinate-read.test.ts'],
   },
   {
     name: 'read-repair',
     guarantee: 'a replica that returned an older version is repaired',
-    file: 'src/node/requests/coordinator/reconcile-read.ts',
+    file: 'src/node/quorum/reconcile-read.ts',
     find: 'if (this.#newest !== undefined) this.#readRepair.repair(this.#newest, this.#tally.staleReplicas());',
     replace: '',
-    tests: ['src/node/requests/coordinator/coordinate-read.test.ts'],
+    tests: ['src/node/coordinator/coordinate-read.test.ts'],
   },
   {
     name: 'read-shows-the-newest',
     guarantee: 'a read returns the newest version that any replica reported',
-    file: 'src/node/requests/coordinator/reconcile-read.ts',
+    file: 'src/node/quorum/reconcile-read.ts',
     find: 'this.#newest = this.#mergeWithNewest(record);\n    }\n    const',
     replace: 'this.#newest ??= record;\n    }\n    const',
-    tests: ['src/node/requests/coordinator/coordinate-read.test.ts'],
+    tests: ['src/node/coordinator/coordinate-read.test.ts'],
   },
   {
     name: 'epoch-mismatch-refused',
@@ -402,10 +402,10 @@ export const replicaMutations: readonly Mutation[] = [
   {
     name: 'write-back-waits-for-answers',
     guarantee: 'a read succeeds while a quorum is up, even if one replica can store nothing',
-    file: 'src/node/requests/coordinator/read-tally.ts',
+    file: 'src/node/quorum/read-tally.ts',
     find: "return isExhausted ? 'fail' : 'wait';",
     replace: "return 'fail';",
-    tests: ['src/node/requests/coordinator/coordinate-read.test.ts'],
+    tests: ['src/node/coordinator/coordinate-read.test.ts'],
   },
   {
     name: 'caught-assertion-fails-the-run',

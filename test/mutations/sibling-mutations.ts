@@ -115,10 +115,10 @@ export const siblingMutations: readonly Mutation[] = [
   {
     name: 'siblings-begin-while-changes-wait',
     guarantee: 'an atomic update that waits while its key begins to keep siblings is refused immediately',
-    file: 'src/node/consensus/round.ts',
+    file: 'src/node/updates/round.ts',
     find: 'if (this.#nodeContext.siblingKeys.has(key)) update.fail(siblingsRefusal);',
     replace: '',
-    tests: ['src/node/consensus/round.test.ts'],
+    tests: ['src/node/updates/round.test.ts'],
   },
   {
     name: 'settings-are-learnt-by-late-nodes',
@@ -179,7 +179,7 @@ export const siblingMutations: readonly Mutation[] = [
   {
     name: 'siblings-expiry-hints-confirm-nothing',
     guarantee: 'a hint that holds only an expiry update does not report its key as missing',
-    file: 'src/node/replica-reads.ts',
+    file: 'src/node/replica/replica-reads.ts',
     find: ' && !hasOnlyExpiryUpdates(hint)',
     replace: '',
     tests: expiryTests,

@@ -2,14 +2,14 @@
 
 import type { Mutation } from './mutation.ts';
 
-const scan = 'src/node/requests/coordinator/coordinate-scan.ts';
-const tests = ['src/node/requests/coordinator/hedged-calls.test.ts'];
+const scan = 'src/node/coordinator/coordinate-scan.ts';
+const tests = ['src/node/quorum/hedged-calls.test.ts'];
 
 export const slowReplicaMutations: readonly Mutation[] = [
   {
     name: 'scan-leaves-a-straggler',
     guarantee: 'a scan does not wait for a replica that it does not need',
-    file: 'src/node/requests/coordinator/hedged-calls.ts',
+    file: 'src/node/quorum/hedged-calls.ts',
     find: 'cancelTimer = clock.startTimer(stragglerWaitMs, leaveStragglers);',
     replace: '',
     tests,
@@ -41,7 +41,7 @@ export const slowReplicaMutations: readonly Mutation[] = [
   {
     name: 'suspect-breaks-no-tie',
     guarantee: 'a preempted round starts again instead of waiting for a suspect',
-    file: 'src/node/consensus/quorum-sizes.ts',
+    file: 'src/node/quorum/quorum-sizes.ts',
     find: "refusal === 'nack' && suspicion.isSuspect(id)",
     replace: 'false',
     tests: ['src/node/consensus/accept-batch.test.ts'],

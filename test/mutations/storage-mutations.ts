@@ -293,7 +293,7 @@ export const storageMutations: readonly Mutation[] = [
     file: 'src/node/node.ts',
     find: 'void this.#options.store.probeDisk();',
     replace: '',
-    tests: ['src/node/node-context.test.ts'],
+    tests: ['src/node/quorum/node-context.test.ts'],
   },
   {
     name: 'compaction-waits',

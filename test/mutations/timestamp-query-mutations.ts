@@ -2,10 +2,10 @@
 
 import type { Mutation } from './mutation.ts';
 
-const flow = 'src/node/requests/coordinator/timestamp-query.ts';
-const tally = 'src/node/requests/coordinator/timestamp-tally.ts';
-const tests = ['src/node/requests/coordinator/timestamp-query.test.ts'];
-const tallyTests = ['src/node/requests/coordinator/timestamp-tally.test.ts'];
+const flow = 'src/node/coordinator/timestamp-query.ts';
+const tally = 'src/node/coordinator/timestamp-tally.ts';
+const tests = ['src/node/coordinator/timestamp-query.test.ts'];
+const tallyTests = ['src/node/coordinator/timestamp-tally.test.ts'];
 
 export const timestampQueryMutations: readonly Mutation[] = [
   {
@@ -51,7 +51,7 @@ export const timestampQueryMutations: readonly Mutation[] = [
   {
     name: 'query-is-repeated-on-new-replicas',
     guarantee: 'a change of placement fails no write that waits for its query',
-    file: 'src/node/requests/coordinator/coordinator.ts',
+    file: 'src/node/coordinator/coordinator.ts',
     find: 'this.#timestampQueries.switchEpoch(nodeContext);',
     replace: '',
     tests,
@@ -99,7 +99,7 @@ export const timestampQueryMutations: readonly Mutation[] = [
   {
     name: 'unqueried-write-stays-with-paxos',
     guarantee: 'a write that has skipped its query is never sent as a plain write',
-    file: 'src/node/requests/coordinator/request-sender.ts',
+    file: 'src/node/coordinator/request-sender.ts',
     find: 'this.#pinnedWrites.add(write);',
     replace: '',
     tests,
@@ -107,7 +107,7 @@ export const timestampQueryMutations: readonly Mutation[] = [
   {
     name: 'context-precedes-the-reservation',
     guarantee: 'a causal context does not lift a write above the saved clock bound',
-    file: 'src/node/requests/coordinator/coordinator.ts',
+    file: 'src/node/coordinator/coordinator.ts',
     find: 'nodeClock.observe(options.context);',
     replace: 'continue;',
     tests,

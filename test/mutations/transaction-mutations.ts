@@ -8,9 +8,9 @@ const wide = 'src/node/transactions/wide-transactions.test.ts';
 const ledgers = 'src/node/transactions/transaction-ledgers.test.ts';
 const writeIntents = 'src/node/transactions/write-intents.test.ts';
 const commit = 'src/node/transactions/commit.ts';
-const keyQueues = 'src/node/consensus/key-queues.ts';
+const keyQueues = 'src/node/updates/key-queues.ts';
 const transactionLedgers = 'src/node/transactions/transaction-ledgers.ts';
-const ledgerReads = 'src/node/transactions/ledger-reads.ts';
+const ledgerReads = 'src/node/quorum/ledger-reads.ts';
 
 const aborted = 'src/redis/engine/transactions/aborted-operations.test.ts';
 
@@ -177,7 +177,7 @@ export const transactionMutations: readonly Mutation[] = [
     find: 'if (progress !== undefined && !this.#isReady(update, progress, nowMs)) break;',
     replace:
       'if (queues.some(({ batch }) => batch?.isStarted)) {\n          queue.waiting.push(...queue.waiting.splice(0, 1));\n          if (queue.waiting[0]?.records.length === 1) continue;\n          break;\n        }',
-    tests: ['src/node/consensus/key-queues.test.ts'],
+    tests: ['src/node/updates/key-queues.test.ts'],
   },
   {
     name: 'steps-have-versions-of-their-own',
@@ -198,10 +198,10 @@ export const transactionMutations: readonly Mutation[] = [
   {
     name: 'steps-wait-for-backups',
     guarantee: 'no commit is in flight while the backups of all nodes finish',
-    file: 'src/node/replica.ts',
+    file: 'src/node/replica/replica.ts',
     find: 'incomingRun.records.some(isLedgerKey)',
     replace: 'false',
-    tests: ['src/node/backup/write-pause.test.ts'],
+    tests: ['src/node/replica/write-pause.test.ts'],
   },
   {
     name: 'wide-transactions-reserve-their-ledger',
@@ -214,7 +214,7 @@ export const transactionMutations: readonly Mutation[] = [
   {
     name: 'wide-transactions-are-not-preempted',
     guarantee: 'an occasional writer waits for the lease of a long round',
-    file: 'src/node/consensus/batch-rounds.ts',
+    file: 'src/node/updates/batch-rounds.ts',
     find: ' && this.#detectRival()',
     replace: ' && (false as boolean)',
     tests: [wide],
@@ -222,7 +222,7 @@ export const transactionMutations: readonly Mutation[] = [
   {
     name: 'wide-transactions-extend-their-leases',
     guarantee: 'a round on thousands of keys keeps its leases',
-    file: 'src/node/consensus/batch-rounds.ts',
+    file: 'src/node/updates/batch-rounds.ts',
     find: 'this.#options.leases.extend(this.#leases ?? []);',
     replace: '',
     tests: [wide],
@@ -230,7 +230,7 @@ export const transactionMutations: readonly Mutation[] = [
   {
     name: 'wide-transactions-share-lookups',
     guarantee: 'a read of many intents does not fetch their transaction record once for each',
-    file: 'src/node/transactions/ledger-reads.ts',
+    file: 'src/node/quorum/ledger-reads.ts',
     find: 'await readLedgerShared(',
     replace: 'await readLedger(',
     tests: [wide],
@@ -262,7 +262,7 @@ export const transactionMutations: readonly Mutation[] = [
   {
     name: 'wide-transactions-prepare-contended-keys-first',
     guarantee: 'a rival writer does not outrun every ballot of a wide transaction',
-    file: 'src/node/consensus/round.ts',
+    file: 'src/node/updates/round.ts',
     find: 'if (isWide) for',
     replace: 'if (false as boolean) for',
     tests: [wide],

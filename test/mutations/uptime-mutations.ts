@@ -10,7 +10,7 @@ export const uptimeMutations: readonly Mutation[] = [
   {
     name: 'horizon-by-majority',
     guarantee: 'one fast clock never causes a live value to be dropped',
-    file: 'src/node/floor/expiry-horizon.ts',
+    file: 'src/node/replica/expiry-horizon.ts',
     find: 'time.earliestMs - config',
     replace: 'time.nowMs - config',
     tests: outage,
@@ -18,7 +18,7 @@ export const uptimeMutations: readonly Mutation[] = [
   {
     name: 'horizon-trails',
     guarantee: 'a value is dropped only well after its expiry',
-    file: 'src/node/floor/expiry-horizon.ts',
+    file: 'src/node/replica/expiry-horizon.ts',
     find: ' - config.timing.floorLagMs',
     replace: '',
     tests: outage,

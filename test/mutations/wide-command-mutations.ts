@@ -42,7 +42,7 @@ export const wideCommandMutations: readonly Mutation[] = [
   {
     name: 'wide-reads-are-admitted-once',
     guarantee: 'a read of many keys takes one place at the gate',
-    file: 'src/node/requests/coordinator/coordinator.ts',
+    file: 'src/node/coordinator/coordinator.ts',
     find: 'read.options?.isAdmitted === true || this.gate.tryEnter()',
     replace: 'this.gate.tryEnter()',
     tests: admission,
@@ -50,7 +50,7 @@ export const wideCommandMutations: readonly Mutation[] = [
   {
     name: 'oversized-reads-stop-early',
     guarantee: 'a read of too many bytes does not load them all',
-    file: 'src/node/groups/atomic-collect.ts',
+    file: 'src/node/transactions/atomic-collect.ts',
     find: 'if (readBytes > readBytesMax)',
     replace: 'if (false as boolean)',
     tests: admission,
@@ -66,7 +66,7 @@ export const wideCommandMutations: readonly Mutation[] = [
   {
     name: 'mget-ends-at-its-deadline',
     guarantee: 'a key whose read has timed out is read again',
-    file: 'src/node/groups/atomic-collect.ts',
+    file: 'src/node/transactions/atomic-collect.ts',
     find: 'failure.isTimeout !== true',
     replace: 'true',
     tests: leases,
@@ -122,7 +122,7 @@ export const wideCommandMutations: readonly Mutation[] = [
   {
     name: 'wide-commit-has-extra-time',
     guarantee: 'the replies to the intents of a wide transaction may outlast its promises',
-    file: 'src/node/consensus/round.ts',
+    file: 'src/node/updates/round.ts',
     find: 'this.#isBallotValid(ballot, extraMs)',
     replace: 'this.#isBallotValid(ballot)',
     tests: wide,
@@ -130,10 +130,10 @@ export const wideCommandMutations: readonly Mutation[] = [
   {
     name: 'shared-lease-requests-wait-together',
     guarantee: 'two batches of one node do not displace each other at a keeper',
-    file: 'src/node/consensus/lease-keeper.ts',
+    file: 'src/node/replica/lease-keeper.ts',
     find: 'const isFirst = lease.replies.push(resolve) === 1;',
     replace: "answer(lease, 'taken');\nconst isFirst = lease.replies.push(resolve) === 1;",
-    tests: ['src/node/consensus/lease-keeper.test.ts'],
+    tests: ['src/node/replica/lease-keeper.test.ts'],
   },
   {
     name: 'lease-cycles-expire',
@@ -146,7 +146,7 @@ export const wideCommandMutations: readonly Mutation[] = [
   {
     name: 'wide-reads-leave-the-gate',
     guarantee: 'reads do not hold the places that their own rounds need',
-    file: 'src/node/requests/coordinator/coordinator.ts',
+    file: 'src/node/coordinator/coordinator.ts',
     find: 'this.gate.leave(notSampled, false);\n      return await read();',
     replace: 'return await read().finally(() => this.gate.leave(notSampled, false));',
     tests: admission,
@@ -154,7 +154,7 @@ export const wideCommandMutations: readonly Mutation[] = [
   {
     name: 'readmitted-updates-run-again',
     guarantee: 'an update that has waited for a second admission does not use the time of its first run',
-    file: 'src/node/consensus/update-admission.ts',
+    file: 'src/node/updates/update-admission.ts',
     find: 'update.readmissionCount++;',
     replace: '',
     tests: admission,
@@ -170,7 +170,7 @@ export const wideCommandMutations: readonly Mutation[] = [
   {
     name: 'wide-deletes-stop-competing',
     guarantee: 'a wide delete does not hold up the writers of its keys round after round',
-    file: 'src/node/consensus/batch-rounds.ts',
+    file: 'src/node/updates/batch-rounds.ts',
     find: 'update.onRoundFailed();',
     replace: '',
     tests: admission,

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { replicaLimits } from '../../src/node/replica-limits.ts';
+import { replicaLimits } from '../../src/node/base/replica-limits.ts';
 import { sleep, type Clock } from '../../src/ports/clock.ts';
 import { withOverrides } from '../../src/sim/with-overrides.ts';
 import type { Store } from '../../src/storage/store.ts';

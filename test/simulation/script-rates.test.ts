@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { replicaLimits } from '../../src/node/replica-limits.ts';
+import { replicaLimits } from '../../src/node/base/replica-limits.ts';
 import { measureBurstMs, measureRate, shapes } from '../support/sim/script-rates.ts';
 
 for (const [shape, layout, rateMin] of [

@@ -32,7 +32,7 @@ export function isExpiredBy({ expiresAtMs }: { readonly expiresAtMs: number }, h
 
 /**
  * Returns the stub of an expired version. Returns undefined if the stub would not be smaller, if the record is corrupt, or if the value is
- * a B+tree, whose pages only a Paxos round can release (node/pages/page-sweep.ts).
+ * a B+tree, whose pages only a Paxos round can release (node/floor/page-sweep.ts).
  */
 export function createStub(record: StoredRecord, checksum: Checksum): StoredRecord | undefined {
   assert(record.expiresAtMs !== 0, 'only a version that expires can become a stub');

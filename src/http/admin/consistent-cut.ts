@@ -1,6 +1,6 @@
 /**
  * Coordinates a backup across nodes, so that their copies form a consistent cut. Writes pause while the cut is taken, so a backup
- * contains no partial transaction, and no write without those that preceded it (node/backup/write-pause.ts).
+ * contains no partial transaction, and no write without those that preceded it (node/replica/write-pause.ts).
  *
  *   POST /debug/backup/moment  {"to":"meet"}     reports whether this node has copied everything except the log's tail
  *                              {"to":"hold"}     pauses writes
@@ -13,7 +13,7 @@
  */
 
 import { StoreError } from '../../core/errors.ts';
-import type { CoordinatedBackup } from '../../node/backup/write-pause.ts';
+import type { CoordinatedBackup } from '../../node/replica/write-pause.ts';
 import { clientLimits } from '../../serving/client-limits.ts';
 
 export const cutRequests = ['meet', 'hold', 'mark', 'release', 'finish'] as const;

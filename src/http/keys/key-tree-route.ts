@@ -18,7 +18,7 @@ import { segmentEnd, type BranchList } from '../../core/keys/key-branch.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { readsAsDeleted } from '../../core/record/record.ts';
 import type { NodeApi } from '../../node/node-api.ts';
-import { mergeBranches } from '../../node/requests/coordinator/coordinate-branches.ts';
+import { mergeBranches } from '../../node/coordinator/coordinate-branches.ts';
 import type {
   KeyEntry,
   ScanOutcome,

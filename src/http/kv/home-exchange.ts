@@ -7,7 +7,7 @@ import type { IncomingHttpHeaders, OutgoingHttpHeader } from 'node:http';
 import { RequestTimeline, type TimelineTotals } from '../../core/latency/request-timeline.ts';
 import { assert, isErrorCode } from '../../core/errors.ts';
 import type { NodeApi } from '../../node/node-api.ts';
-import type { RemoteClient, ForwardOutcome, ForwardHandler } from '../../node/peers/forwarded-requests.ts';
+import type { RemoteClient, ForwardOutcome, ForwardHandler } from '../../node/requests/forwarded-requests.ts';
 import type { Mutation } from '../../node/requests/api/update-request.ts';
 import type { NodeAccess } from '../../serving/operations/execute-operation.ts';
 import {

@@ -15,7 +15,7 @@ import { formatDot } from '../../core/record/dot.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { Sibling } from '../../core/siblings/sibling-state.ts';
 import type { KeyRequest } from '../../node/requests/api/client-request.ts';
-import type { SiblingsOutcome } from '../../node/siblings/siblings-api.ts';
+import type { SiblingsOutcome } from '../../node/requests/api/siblings-api.ts';
 import type { NodeAccess } from '../../serving/operations/execute-operation.ts';
 import { runMeteredRead, type ReadMeter } from '../../serving/memory/metered-read.ts';
 import { withoutExpiredFields } from '../../values/field-expiry.ts';

@@ -28,7 +28,7 @@ import type { ClusterRecord } from '../../core/cluster/cluster-record.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { CacheMeasurement, StoreCaches } from '../../storage/caches/store-caches.ts';
-import { BackgroundTask } from '../background-task.ts';
+import { BackgroundTask } from '../base/background-task.ts';
 import type { NodeApi } from '../node-api.ts';
 import { InternalChannel } from '../pubsub/internal-channel.ts';
 import { futureRate } from '../peers/clock/clock-start.ts';

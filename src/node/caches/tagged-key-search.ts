@@ -9,7 +9,7 @@
 import { allTokens } from '../../core/ring/token.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
-import { BackgroundTask } from '../background-task.ts';
+import { BackgroundTask } from '../base/background-task.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { ScanPosition } from '../requests/api/request-outcomes.ts';
 

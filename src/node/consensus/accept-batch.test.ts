@@ -6,10 +6,10 @@ import { createRecord } from '../../../test/support/storage/store-contract-recor
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { defaultTiming, type NodeId } from '../../core/config.ts';
 import { jointReplicaSet } from '../../core/ring/quorum.ts';
-import type { NodeContext } from '../node-context.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { AcceptBatch, canUseFastPath } from './accept-batch.ts';
-import { quorumSizes, type AcceptResult } from './quorum-sizes.ts';
+import { quorumSizes, type AcceptResult } from '../quorum/quorum-sizes.ts';
 
 const nodes = ['n1', 'n2', 'n3', 'n4', 'n5'].map((id) => id as NodeId);
 

@@ -19,14 +19,14 @@ import { buildRun, type EntryRun, type RunPage } from '../../core/record/entry-r
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { RefusedRecord } from '../../protocol/messages.ts';
 import type { Span } from '../../ports/tracing.ts';
-import { withSpan, type NodeContext } from '../node-context.ts';
+import { withSpan, type NodeContext } from '../quorum/node-context.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
 import {
   classifyRefusal,
   computeRefusalGraceMs,
   type QuorumSizes,
   type AcceptResult,
-} from './quorum-sizes.ts';
+} from '../quorum/quorum-sizes.ts';
 
 /** The largest prepare quorum that the fast path can form: this node and one other replica (F1). */
 export const fastPathQuorumMax = 2;

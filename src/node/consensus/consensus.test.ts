@@ -8,7 +8,7 @@ import { encodeRecord } from '../../core/record/record.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { NodeApi } from '../node-api.ts';
-import { getPreferenceList } from '../node-context.ts';
+import { getPreferenceList } from '../quorum/node-context.ts';
 import type { UpdateOutcome, Decision, CurrentValue } from '../requests/api/update-request.ts';
 import { newMember } from '../../../test/support/node/membership-helpers.ts';
 import {

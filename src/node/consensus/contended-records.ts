@@ -1,7 +1,7 @@
 /** A set of records, each of which stays in it for `contentionMs` after its last conflict. */
 
 import type { Clock } from '../../ports/clock.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import type { NamedKey } from './pending-update.ts';
 
 export class ContendedRecords {

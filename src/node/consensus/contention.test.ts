@@ -18,8 +18,8 @@ import { ledgerKey } from '../../core/transactions/ledger.ts';
 import { seedSweep } from '../../../test/support/sweeps.ts';
 import { ContendedRecords } from './contended-records.ts';
 import { KeyLeases } from './key-leases.ts';
-import { LeaseKeeper } from './lease-keeper.ts';
-import { Round } from './round.ts';
+import { LeaseKeeper } from '../replica/lease-keeper.ts';
+import { Round } from '../updates/round.ts';
 
 const hits = bytes('hits');
 

@@ -17,10 +17,10 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import type { TimeBounds } from '../../core/clock/time-bounds.ts';
 import { yieldToEventLoop } from '../../ports/clock.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
-import { expiryHorizonMs } from '../floor/expiry-horizon.ts';
-import type { NodeContext } from '../node-context.ts';
+import { expiryHorizonMs } from '../replica/expiry-horizon.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
 import { DelegatingPageLoader, withPages, type PageLoader } from '../pages/tree-pages.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import type { KeyMutation } from '../requests/api/update-request.ts';
 import {
   validateMutation,
@@ -30,7 +30,7 @@ import {
   deadlineRefusal,
   type Refusal,
 } from '../requests/api/write-validation.ts';
-import { validateKeyBytes } from '../transactions/transaction-limits.ts';
+import { validateKeyBytes } from '../requests/api/transaction-limits.ts';
 import type { StallDetector } from '../requests/admission/stall-detector.ts';
 import type { JoinedRecords } from './joined-records.ts';
 import { KeyPreviews, type PreviewSources } from './key-previews.ts';
@@ -38,7 +38,7 @@ import { createUnreadableError } from './key-state.ts';
 import { KeyStates, type RoundRecord } from './key-states.ts';
 import { totalPageBytes, type PrepareResult } from './paxos-phases.ts';
 import { enterPhase, isRewrite, type NamedKey, type Outcome, type PendingUpdate } from './pending-update.ts';
-import { extraRoundMs } from './quorum-sizes.ts';
+import { extraRoundMs } from '../quorum/quorum-sizes.ts';
 import type { RoundOptions } from './round-types.ts';
 
 export function toRoundRecord(

@@ -13,12 +13,12 @@ import { encodeRecord, readsAsDeleted, type StoredRecord } from '../../core/reco
 import { hasSiblings } from '../../core/siblings/sibling-record.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { ReplicaRecords } from '../../protocol/messages.ts';
-import type { NodeContext } from '../node-context.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
 import { canUseFastPath } from './accept-batch.ts';
 import { toRoundRecord, type RoundProposal } from './decide.ts';
 import type { RoundRecord } from './key-states.ts';
 import { isRewrite, type NamedKey, type PendingUpdate } from './pending-update.ts';
-import { extraRoundMs } from './quorum-sizes.ts';
+import { extraRoundMs } from '../quorum/quorum-sizes.ts';
 import type { Ballot, RoundOptions } from './round-types.ts';
 
 /** How long the fast path waits for the local disk before it falls back to a round with a prepare phase. */

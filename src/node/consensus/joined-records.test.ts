@@ -11,7 +11,7 @@ import {
   type SimHarness,
 } from '../../../test/support/node/sim-harness.ts';
 import type { NodeApi } from '../node-api.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import type { MultiKeyUpdateRequest, UpdateOutcome } from '../requests/api/update-request.ts';
 
 /** Returns the values to write, by key. An absent key reads as the empty string. */

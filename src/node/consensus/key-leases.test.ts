@@ -7,10 +7,10 @@ import { defaultTiming, type NodeId } from '../../core/config.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { jointReplicaSet } from '../../core/ring/quorum.ts';
 import type { Request } from '../../protocol/messages.ts';
-import type { NodeContext } from '../node-context.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
 import { chooseKeeper, KeyLeases } from './key-leases.ts';
 import { toNamedKey } from './pending-update.ts';
-import { LeaseKeeper } from './lease-keeper.ts';
+import { LeaseKeeper } from '../replica/lease-keeper.ts';
 
 function keeperWith(suspects: readonly string[], down: readonly string[] = []): string | undefined {
   const clock = new ManualClock();

@@ -1,6 +1,6 @@
 /**
  * Advisory leases on contended records, which prevent duelling Paxos proposers. A record's lease is granted by its first live replica that
- * is not suspect, the "keeper" (consensus/lease-keeper.ts). Leases are only an optimisation: a Paxos round is safe without a lease. So nodes
+ * is not suspect, the "keeper" (replica/lease-keeper.ts). Leases are only an optimisation: a Paxos round is safe without a lease. So nodes
  * may disagree on the keeper, which costs them retries while it lasts.
  *
  * A suspect replica is passed over only if a majority of the replicas is responsive.
@@ -16,10 +16,10 @@ import type { ReplicaSet } from '../../core/ring/quorum.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { LeaseResult, Request } from '../../protocol/messages.ts';
-import type { NodeContext } from '../node-context.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
 import { ContendedRecords } from './contended-records.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import type { NamedKey } from './pending-update.ts';
 
 /** A lease that this node holds or awaits at one keeper. */

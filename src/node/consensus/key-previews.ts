@@ -9,7 +9,7 @@
 import { limits } from '../../core/limits.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { decodeIntent } from '../../core/record/write-intent.ts';
-import type { NodeContext } from '../node-context.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
 import type { CurrentValue } from '../requests/api/update-request.ts';
 import { toCurrentValue } from './key-state.ts';

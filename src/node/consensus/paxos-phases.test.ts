@@ -13,11 +13,11 @@ import { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
-import { InFlightWrites } from '../floor/closed-timestamp.ts';
+import { InFlightWrites } from '../replica/closed-timestamp.ts';
 import type { RemoteCalls } from '../peers/rpc/remote-calls.ts';
-import type { NodeContext } from '../node-context.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
 import { PaxosPhases } from './paxos-phases.ts';
-import { quorumSizes } from './quorum-sizes.ts';
+import { quorumSizes } from '../quorum/quorum-sizes.ts';
 
 const atOnce = (work: () => void): void => work();
 

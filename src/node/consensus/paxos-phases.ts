@@ -19,10 +19,10 @@ import { reconcileRecords, toSingleValueRecord } from '../../core/siblings/sibli
 import type { Span } from '../../ports/tracing.ts';
 import type { PromiseReply, ReplicaRecords } from '../../protocol/messages.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
-import { gatherReplies } from '../requests/coordinator/hedged-calls.ts';
-import { withSpan, type NodeContext } from '../node-context.ts';
-import { RouteBatches } from '../requests/coordinator/request-routes.ts';
-import { isIntact } from '../requests/coordinator/reconcile-read.ts';
+import { gatherReplies } from '../quorum/hedged-calls.ts';
+import { withSpan, type NodeContext } from '../quorum/node-context.ts';
+import { RouteBatches } from '../quorum/request-routes.ts';
+import { isIntact } from '../quorum/reconcile-read.ts';
 import {
   AcceptBatch,
   fastPathQuorumMax,
@@ -35,7 +35,7 @@ import {
   computeRefusalGraceMs,
   type QuorumSizes,
   type Refusal,
-} from './quorum-sizes.ts';
+} from '../quorum/quorum-sizes.ts';
 
 /** The combined promises of a prepare quorum. `newest` is the base (P1). */
 export interface PrepareResult {

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { limits } from '../../core/limits.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { PendingUpdate, type Outcome } from './pending-update.ts';
 
 const timeoutMs = 2_000;

@@ -16,13 +16,13 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import type { CancelTimer, Clock } from '../../ports/clock.ts';
 import type { PageLoader, TreePages } from '../pages/tree-pages.ts';
-import { describeSlowTransaction } from '../transactions/transaction-limits.ts';
+import { describeSlowTransaction } from '../requests/api/transaction-limits.ts';
 import type { Work, WorkPermit } from '../requests/admission/work-limiter.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import type { UpdateInput, UpdateOutcome, MultiKeyUpdateRequest } from '../requests/api/update-request.ts';
 import type { QuorumFailure } from '../requests/api/request-outcomes.ts';
 import type { Refusal } from '../requests/api/write-validation.ts';
-import { extraRoundMs } from './quorum-sizes.ts';
+import { extraRoundMs } from '../quorum/quorum-sizes.ts';
 
 export type Outcome = UpdateOutcome<unknown>;
 

@@ -11,8 +11,8 @@ import { encodeRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { withOverrides } from '../../sim/with-overrides.ts';
 import type { Store } from '../../storage/store.ts';
-import { replicaLimits } from '../replica-limits.ts';
-import { AtomicUpdates } from './atomic-updates.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
+import { AtomicUpdates } from '../updates/atomic-updates.ts';
 
 test('the promises of large records are all cleared, but only a few at a time', (context) => {
   const settle = context.mock.method(AtomicUpdates.prototype, 'settle');

@@ -20,10 +20,10 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import { allTokens, nextToken, partitionOf, formatToken, type Token } from '../../core/ring/token.ts';
 import { yieldToEventLoop } from '../../ports/clock.ts';
 import type { Store } from '../../storage/store.ts';
-import { quorumSizes } from './quorum-sizes.ts';
-import { BackgroundTask } from '../background-task.ts';
-import { replicaLimits } from '../replica-limits.ts';
-import type { NodeContext } from '../node-context.ts';
+import { quorumSizes } from '../quorum/quorum-sizes.ts';
+import { BackgroundTask } from '../base/background-task.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
 
 export class PromiseSweep {
   readonly #nodeContext: NodeContext;

@@ -12,7 +12,7 @@ import { keyBytes } from '../../core/record/key-bytes.ts';
 import { slotOf } from '../../core/ring/partitioner.ts';
 import type { NodeApi } from '../node-api.ts';
 import { withPages } from '../pages/tree-pages.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import type { CountRequest, OpenGroup } from '../requests/api/request-outcomes.ts';
 
 export interface GroupCounterOptions extends Pick<NodeApi, 'wallNow'> {

@@ -32,7 +32,7 @@ import type { NodeApi } from '../node-api.ts';
 import { findDropCause } from '../requests/admission/departed-clients.ts';
 import { clientGoneRefusal } from '../requests/api/write-validation.ts';
 import type { CountOutcome, CountRequest, ScanPosition } from '../requests/api/request-outcomes.ts';
-import type { RangeCountOutcome, RangeCountRequest } from '../requests/coordinator/coordinate-count.ts';
+import type { RangeCountOutcome, RangeCountRequest } from '../coordinator/coordinate-count.ts';
 import { GroupCounter, isInSlots, type GroupCounterOptions } from './group-count.ts';
 
 export interface ScanCountOptions extends GroupCounterOptions, Pick<NodeApi, 'scan'> {}

@@ -26,7 +26,7 @@ import {
   type MemberReply,
   type ReplicaReply,
 } from '../../core/floor/floor-decision.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { limits } from '../../core/limits.ts';
 import type { FloorReport, FloorRequest } from '../../protocol/floor-messages.ts';
 import type {
@@ -36,17 +36,17 @@ import type {
 } from '../../protocol/anti-entropy-messages.ts';
 import type { Reply } from '../../protocol/messages.ts';
 import type { Store } from '../../storage/store.ts';
-import { BackgroundTask } from '../background-task.ts';
-import type { NodeContext } from '../node-context.ts';
-import type { Counters } from '../operator/counters.ts';
-import type { PartitionAuthority } from '../partition-authority.ts';
-import { adoptFloors, listFloorsToShare } from './floor-adoption.ts';
+import { BackgroundTask } from '../base/background-task.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
+import type { Counters } from '../base/counters.ts';
+import type { PartitionAuthority } from '../replica/partition-authority.ts';
+import { adoptFloors, listFloorsToShare } from '../repair/floor-adoption.ts';
 import type { FloorStatus } from '../node-api.ts';
 import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
 import { callUntilAborted, type CallResult } from '../peers/rpc/remote-calls.ts';
 import type { MerkleResponder } from '../repair/merkle-responder.ts';
 import type { ActiveRegion, RegionPeers } from '../regions/region-peers.ts';
-import type { ClosedTimestamp } from './closed-timestamp.ts';
+import type { ClosedTimestamp } from '../replica/closed-timestamp.ts';
 
 export interface FloorAdvancerOptions {
   readonly nodeContext: NodeContext;

@@ -15,7 +15,7 @@ import { first, withTwoRegions } from '../../../test/support/sim/two-regions.ts'
 import { BTree, noPages } from '../../core/btree/btree.ts';
 import { decodeTreeValue } from '../../core/btree/tree-value.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 
 const timing = { floorMs: 1_000, floorLagMs: 12_000 };
 

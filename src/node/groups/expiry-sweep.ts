@@ -17,9 +17,9 @@ import { copyKey } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { allTokens, partitionOf, type Token, type TokenRange } from '../../core/ring/token.ts';
 import type { Store } from '../../storage/store.ts';
-import { expiryHorizonMs } from '../floor/expiry-horizon.ts';
-import type { NodeContext } from '../node-context.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { expiryHorizonMs } from '../replica/expiry-horizon.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { createGroupFilter, removeExpiredKeys, type GroupCleanupOptions } from './group-cleanup.ts';
 
 export interface ExpirySweepOptions extends GroupCleanupOptions {

@@ -10,8 +10,8 @@ import { equalBytes } from '../../core/bytes/bytes.ts';
 import { allTokens } from '../../core/ring/token.ts';
 import { withPages } from '../pages/tree-pages.ts';
 import type { BranchOptions } from '../requests/api/request-outcomes.ts';
-import { replicaLimits } from '../replica-limits.ts';
-import { mergeBranches } from '../requests/coordinator/coordinate-branches.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
+import { mergeBranches } from '../coordinator/coordinate-branches.ts';
 import type { GroupRead, GroupScanOptions } from './group-scan.ts';
 import type { GroupTree } from './group-tree.ts';
 

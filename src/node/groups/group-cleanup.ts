@@ -12,7 +12,7 @@ import { keyBytes } from '../../core/record/key-bytes.ts';
 import type { KeyFilter } from '../../core/keys/key-branch.ts';
 import type { HomeRegions } from '../../core/cluster/home-regions.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { toMultiKeyRequest, type Mutation, type UpdateOutcome } from '../requests/api/update-request.ts';
 import type { KeyEntry, ScanPosition } from '../requests/api/request-outcomes.ts';
 import { GroupTree } from './group-tree.ts';

@@ -9,7 +9,7 @@ import { withWriteTime } from '../../core/record/imported-dot.ts';
 import type { StoredRecord, Version } from '../../core/record/record.ts';
 import { toCurrentValue } from '../consensus/key-state.ts';
 import { withPages, type TreePages } from '../pages/tree-pages.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { GroupTree } from './group-tree.ts';
 
 export interface KeyContent {

@@ -25,7 +25,7 @@ import { allTokens } from '../../core/ring/token.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { MembersApi, NodeApi } from '../node-api.ts';
 import type { KeyEntry, ScanPosition } from '../requests/api/request-outcomes.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import type { KeyMigration } from './key-migration.ts';
 
 export interface GroupMigrationOptions {

@@ -33,7 +33,7 @@ import type {
   ScanRequest,
 } from '../requests/api/request-outcomes.ts';
 import { pagesUnavailableRefusal, withPages, type TreePages } from '../pages/tree-pages.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { GroupTree, type ListedKey } from './group-tree.ts';
 import type { RecordRequests } from './key-migration.ts';
 

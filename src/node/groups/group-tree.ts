@@ -42,7 +42,7 @@ import type { WriteTimes } from '../../core/record/history.ts';
 import { keyBytes, keyToString } from '../../core/record/key-bytes.ts';
 import type { Version } from '../../core/record/record.ts';
 import { actorInterner, contentTypeInterner, readText, writeText } from '../../core/record/record-text.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import {
   createCurrentValue,
   type Mutation,

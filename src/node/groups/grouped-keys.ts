@@ -17,7 +17,7 @@ import { pageLimits } from '../../core/btree/btree.ts';
 import { keyBytes, type KeyBytes } from '../../core/record/key-bytes.ts';
 import { isLedgerKey } from '../../core/transactions/ledger.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
-import { majorityRead } from '../consensus/quorum-sizes.ts';
+import { majorityRead } from '../quorum/quorum-sizes.ts';
 import type { NodeApi, SnapshotOutcome } from '../node-api.ts';
 import type { WriteListener } from '../pubsub/key-notifications.ts';
 import type {
@@ -37,7 +37,7 @@ import {
   type UpdateInput,
 } from '../requests/api/update-request.ts';
 import { readOnce, type ClientRequests } from '../requests/api/client-request.ts';
-import { mergeBranches } from '../requests/coordinator/coordinate-branches.ts';
+import { mergeBranches } from '../coordinator/coordinate-branches.ts';
 import { listGroupBranches } from './group-branches.ts';
 import { readGroupRange } from './group-range.ts';
 import { GroupScan, type GroupRead, type GroupScanOptions } from './group-scan.ts';
@@ -52,9 +52,9 @@ import {
   type KeyResult,
 } from './key-mapping.ts';
 import { zeroWriteTimes, KeyMigration, extractValue, type RecordRequests } from './key-migration.ts';
-import { SharedReads } from './shared-reads.ts';
-import { readSnapshot } from './snapshot-read.ts';
-import type { LocalKnowledge } from './atomic-collect.ts';
+import { SharedReads } from '../transactions/shared-reads.ts';
+import { readSnapshot } from '../transactions/snapshot-read.ts';
+import type { LocalKnowledge } from '../transactions/atomic-collect.ts';
 
 export interface GroupedKeysOptions {
   readonly records: RecordRequests & LocalKnowledge;

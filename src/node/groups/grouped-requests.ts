@@ -23,7 +23,7 @@ import type { ReadMemoryBudget, ReadOutcome, RequestOptions } from '../requests/
 import type { CurrentValue } from '../requests/api/update-request.ts';
 import { toRefusal } from '../requests/api/write-validation.ts';
 import type { GroupWrites } from './group-writes.ts';
-import type { KeySnapshot, readSnapshot } from './snapshot-read.ts';
+import type { KeySnapshot, readSnapshot } from '../transactions/snapshot-read.ts';
 
 export interface GroupedRequestsOptions {
   readonly nextLayer: () => ClientRequests;

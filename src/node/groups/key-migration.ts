@@ -28,9 +28,9 @@ import { copyKey, keyBytes, keyView, keyToString } from '../../core/record/key-b
 import type { StoredRecord } from '../../core/record/record.ts';
 import { toCurrentValue } from '../consensus/key-state.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
-import type { Coordinator } from '../requests/coordinator/coordinator.ts';
+import type { Coordinator } from '../coordinator/coordinator.ts';
 import type { FrontendNodeApi, NodeApi } from '../node-api.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { pagesUnavailableRefusal, withPages, type TreePages } from '../pages/tree-pages.ts';
 import {
   toMultiKeyRequest,

@@ -56,8 +56,8 @@ import {
   type ClusterFile,
   type ClusterState,
 } from '../../storage/node-files/cluster-file.ts';
-import { retainAuthority } from '../partition-authority.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { retainAuthority } from '../replica/partition-authority.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import type { RemoteCalls } from '../peers/rpc/remote-calls.ts';
 import { LevelUpgrade, type LevelUpgradeOptions } from './level-upgrade.ts';
 

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 
 import { id, until } from '../../../test/support/node/membership-helpers.ts';
 import { keyOf, kill, second, someValue, withSimCluster } from '../../../test/support/node/sim-harness.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 
 const keys = Array.from({ length: 16 }, (_, index) => keyOf(index));
 const decision = { mutation: { kind: 'put', value: someValue }, result: 0 } as const;

@@ -1,7 +1,7 @@
 /** How many replicas atomic updates need. Lowering R or W raises that number, because Paxos quorums must overlap the plain ones. */
 
 import type { QuorumSettings } from '../../core/config.ts';
-import { quorumSizes } from '../consensus/quorum-sizes.ts';
+import { quorumSizes } from '../quorum/quorum-sizes.ts';
 
 /** The number of a key's replicas that must be up for both phases of Paxos. */
 export function atomicQuorum(quorum: QuorumSettings): number {

@@ -16,9 +16,9 @@ import { joinedActor, readSiblings } from '../../core/siblings/sibling-record.ts
 import { partitionOf, type Token } from '../../core/ring/token.ts';
 import type { KeyTraceReply, TracedCopy } from '../../protocol/key-trace-messages.ts';
 import type { Store } from '../../storage/store.ts';
-import type { NodeContext } from '../node-context.ts';
-import { readLedger } from '../transactions/ledger-reads.ts';
-import type { PartitionAuthority } from '../partition-authority.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
+import { readLedger } from '../quorum/ledger-reads.ts';
+import type { PartitionAuthority } from '../replica/partition-authority.ts';
 
 export interface TracedNode {
   readonly id: NodeId;

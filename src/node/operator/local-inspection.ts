@@ -10,7 +10,7 @@ import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import type { ScanCursor, Store } from '../../storage/store.ts';
 import type { InspectionRecord, LocalInspection } from '../node-api.ts';
 import type { KeyEntry } from '../requests/api/request-outcomes.ts';
-import type { Replica } from '../replica.ts';
+import type { Replica } from '../replica/replica.ts';
 
 export class NodeInspection implements LocalInspection {
   readonly #epochState: () => { readonly config: NodeConfig; readonly replica: Replica };

@@ -8,7 +8,7 @@ import type { ScrubReport, Store } from '../../storage/store.ts';
 import type { AntiEntropy } from '../repair/anti-entropy.ts';
 import type { RepairReport } from '../repair/anti-entropy-status.ts';
 import type { MasterApi } from '../master/master-tracker.ts';
-import type { NodeContext } from '../node-context.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
 import type { KeyTrace, KeyTracer } from './key-trace.ts';
 import type { OperatorApi, PastRequest } from '../node-api.ts';
 import { SafeToStopCheck, type SafeToStopOptions, type SafeToStopStatus } from './safe-to-stop.ts';

@@ -10,7 +10,7 @@ import type { Store, StoreStatus } from '../../storage/store.ts';
 import type { Health, HintStatus, KeyPlacement, PeerStatus, RingStatus } from '../node-api.ts';
 import type { PeerHealth } from '../peers/liveness/peer-health.ts';
 import type { PeerSuspicion } from '../peers/liveness/peer-suspicion.ts';
-import type { Counters } from './counters.ts';
+import type { Counters } from '../base/counters.ts';
 
 interface RingConfig {
   readonly config: NodeConfig;

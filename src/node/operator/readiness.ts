@@ -10,7 +10,7 @@ import type { NodeConfig, NodeId } from '../../core/config.ts';
 import { countJointly } from '../../core/ring/quorum.ts';
 import { countMachines } from '../../core/ring/placement-machines.ts';
 import { getReplicaSet, type PlacementTable } from '../../core/ring/placement.ts';
-import { countRequiredIntact } from '../requests/coordinator/timestamp-tally.ts';
+import { countRequiredIntact } from '../coordinator/timestamp-tally.ts';
 import { atomicQuorum } from './atomic-availability.ts';
 
 export interface Readiness {

@@ -19,10 +19,10 @@
 
 import type { NodeId } from '../../core/config.ts';
 import type { NodeStatus } from '../../protocol/messages.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import type { OldestHint, Store } from '../../storage/store.ts';
 import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
-import type { NodeContext } from '../node-context.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
 import type { Readiness } from './readiness.ts';
 import { computeReadiness } from './readiness.ts';
 

@@ -19,7 +19,7 @@ import { anyEpoch } from '../../protocol/pubsub-messages.ts';
 import type { MessageHeader } from '../../protocol/message-frame.ts';
 import type { FingerprintsReply, Reply } from '../../protocol/messages.ts';
 import type { WatchRequest } from '../../protocol/watch-message.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { RemoteCalls, type CallResult } from '../peers/rpc/remote-calls.ts';
 
 export interface KeyWatchOptions {

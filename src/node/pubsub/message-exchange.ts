@@ -32,7 +32,7 @@ import {
 } from '../../protocol/pubsub-messages.ts';
 import type { MessageHeader } from '../../protocol/message-frame.ts';
 import type { Reply } from '../../protocol/messages.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { RemoteCalls } from '../peers/rpc/remote-calls.ts';
 import { channelBit, hasFilterBit } from './channel-filter.ts';
 import { FilterUpdates } from './filter-updates.ts';

@@ -8,7 +8,7 @@ import type {
   SubscriptionsReply,
   SubscriptionsRequest,
 } from '../../protocol/pubsub-messages.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import type { RemoteCalls } from '../peers/rpc/remote-calls.ts';
 import type { Subscriptions } from './subscriptions.ts';
 

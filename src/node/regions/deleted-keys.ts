@@ -7,7 +7,7 @@ import { keyBytes } from '../../core/record/key-bytes.ts';
 import { readsAsDeleted } from '../../core/record/record.ts';
 import { isLedgerKey } from '../../core/transactions/ledger.ts';
 import type { ScanCursor, Store } from '../../storage/store.ts';
-import { regionLimits } from './region-limits.ts';
+import { regionLimits } from '../base/region-limits.ts';
 
 interface DeletedKey {
   readonly key: Uint8Array;

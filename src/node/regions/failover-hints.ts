@@ -9,9 +9,9 @@ import type { NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
 import { knownRegions, type ClusterRecord } from '../../core/cluster/cluster-record.ts';
 import type { Store } from '../../storage/store.ts';
-import type { NodeContext } from '../node-context.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
 import { callUntilAborted } from '../peers/rpc/remote-calls.ts';
-import { regionLimits } from './region-limits.ts';
+import { regionLimits } from '../base/region-limits.ts';
 import type { RegionPeers } from './region-peers.ts';
 
 export interface FailoverHintsOptions {

@@ -28,12 +28,12 @@ import {
   type ForwardHandler,
   type PeerIncarnation,
   type RefusedOutcome,
-} from '../peers/forwarded-requests.ts';
+} from '../requests/forwarded-requests.ts';
 import type { OnResult } from '../peers/rpc/remote-calls.ts';
 import type { WaitingClient } from '../requests/admission/departed-clients.ts';
 import type { StallDetector } from '../requests/admission/stall-detector.ts';
 import { clientGoneRefusal } from '../requests/api/write-validation.ts';
-import { regionLimits } from './region-limits.ts';
+import { regionLimits } from '../base/region-limits.ts';
 
 export interface HomeRegionRequest extends ForwardedRequest {
   /** Any one of the request's keys. The request is sent to a replica of this key if possible. */

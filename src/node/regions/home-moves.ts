@@ -26,7 +26,7 @@ import {
 } from '../../core/cluster/home-transfer.ts';
 import type { HomeRegions } from '../../core/cluster/home-regions.ts';
 import type { NodeStatus } from '../../protocol/messages.ts';
-import { quorumSizes } from '../consensus/quorum-sizes.ts';
+import { quorumSizes } from '../quorum/quorum-sizes.ts';
 import type { RecordEdit } from '../members/membership.ts';
 import type { NodeClock } from '../peers/clock/node-clock.ts';
 import { computeTimestampBound } from './failover-hints.ts';

@@ -8,7 +8,7 @@
 
 import type { NodeId, QuorumSettings } from '../../core/config.ts';
 import { countJointly, type ReplicaSet } from '../../core/ring/quorum.ts';
-import { quorumSizes } from '../consensus/quorum-sizes.ts';
+import { quorumSizes } from '../quorum/quorum-sizes.ts';
 
 export class HomeSyncProgress {
   readonly #quorumSize: number;

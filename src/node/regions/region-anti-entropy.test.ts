@@ -9,7 +9,7 @@ import { computePlacement } from '../../core/ring/placement.ts';
 import { jointReplicaSet } from '../../core/ring/quorum.ts';
 import { AntiEntropySession } from '../repair/anti-entropy-session.ts';
 import { RegionAntiEntropy, type RegionAntiEntropyOptions } from './region-anti-entropy.ts';
-import { TaskList } from '../background-task.ts';
+import { TaskList } from '../base/background-task.ts';
 
 const id = 'u1' as NodeId;
 const remoteIds = ['e1', 'e2', 'e3'] as NodeId[];

@@ -19,18 +19,18 @@ import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeStatus, RegionLag } from '../../protocol/messages.ts';
-import { BackgroundTask } from '../background-task.ts';
+import { BackgroundTask } from '../base/background-task.ts';
 import { AntiEntropyThrottle } from '../repair/anti-entropy-throttle.ts';
 import { AntiEntropySession, inFlightGraceMs } from '../repair/anti-entropy-session.ts';
 import { AntiEntropyClient } from '../repair/anti-entropy-client.ts';
-import type { NodeContext } from '../node-context.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
 import type { TreeCompleteness } from '../pages/tree-completeness.ts';
 import type { PeerHealth } from '../peers/liveness/peer-health.ts';
-import type { PartitionAuthority } from '../partition-authority.ts';
+import type { PartitionAuthority } from '../replica/partition-authority.ts';
 import type { RegionReceiver } from './region-receiver.ts';
 import { ComparedTimes } from './compared-times.ts';
 import { HomeSyncProgress } from './home-sync-progress.ts';
-import { regionLimits } from './region-limits.ts';
+import { regionLimits } from '../base/region-limits.ts';
 import type { ActiveRegion, RegionPeers } from './region-peers.ts';
 
 export interface RegionAntiEntropyOptions {

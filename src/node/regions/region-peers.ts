@@ -42,14 +42,14 @@ import { largeReplyTail } from '../../protocol/request-codec.ts';
 import { hasTrait, type RequestWith } from '../../protocol/request-traits.ts';
 import type { OnPeerLogLength } from '../repair/anti-entropy-requests.ts';
 import type { RecordEdit } from '../members/membership.ts';
-import { Heartbeat, type Pong } from '../peers/liveness/heartbeat.ts';
+import { Heartbeat, type Pong } from '../peers/heartbeat.ts';
 import { PeerHealth } from '../peers/liveness/peer-health.ts';
 import { RemoteCalls, type OnResult } from '../peers/rpc/remote-calls.ts';
-import { replicaLimits } from '../replica-limits.ts';
-import type { PeerIncarnation } from '../peers/forwarded-requests.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
+import type { PeerIncarnation } from '../requests/forwarded-requests.ts';
 import { HomeForwarder, type HomeForwarderOptions } from './home-forwarder.ts';
 import { combineLag } from './region-lag.ts';
-import { regionLimits } from './region-limits.ts';
+import { regionLimits } from '../base/region-limits.ts';
 import type { RegionStatus } from './regions-api.ts';
 
 /** The requests that replicas serve for other regions. The puts are handled like hinted handoff. */

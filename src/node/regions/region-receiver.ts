@@ -29,9 +29,9 @@ import { partitionOf } from '../../core/ring/token.ts';
 import { hasSiblings } from '../../core/siblings/sibling-record.ts';
 import type { Store } from '../../storage/store.ts';
 import type { PutRequest, RefusedRecord, PutReply } from '../../protocol/messages.ts';
-import { quorumSizes } from '../consensus/quorum-sizes.ts';
-import { sendRecords, type NodeContext } from '../node-context.ts';
-import type { LocalSources, PartitionAuthority } from '../partition-authority.ts';
+import { quorumSizes } from '../quorum/quorum-sizes.ts';
+import { sendRecords, type NodeContext } from '../quorum/node-context.ts';
+import type { LocalSources, PartitionAuthority } from '../replica/partition-authority.ts';
 import type { PeerHealth } from '../peers/liveness/peer-health.ts';
 
 /** A record to be stored on one replica, with its index in the received batch. */

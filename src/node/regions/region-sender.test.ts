@@ -8,9 +8,9 @@ import { silentObserver } from '../../ports/observer.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { createRecord } from '../../../test/support/storage/store-contract-records.ts';
 import { jointReplicaSet } from '../../core/ring/quorum.ts';
-import type { NodeContext } from '../node-context.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
-import { regionLimits } from './region-limits.ts';
+import { regionLimits } from '../base/region-limits.ts';
 import type { ActiveRegion } from './region-peers.ts';
 import { RegionSender } from './region-sender.ts';
 

@@ -12,11 +12,11 @@ import { limits } from '../../core/limits.ts';
 import { buildRun, type EntryRun, type RunPage } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { partitionOf } from '../../core/ring/token.ts';
-import type { NodeContext } from '../node-context.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { readOnce, type ClientRequests } from '../requests/api/client-request.ts';
 import type { Refusal } from '../requests/api/write-validation.ts';
-import { regionLimits } from './region-limits.ts';
+import { regionLimits } from '../base/region-limits.ts';
 import type { ActiveRegion, RegionPeers } from './region-peers.ts';
 
 interface QueuedRecord {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { compareTokens, isInRange, type Token, type TokenRange } from '../../core/ring/token.ts';
 import type { ListedVersion, VersionPage } from '../../storage/store.ts';
 import { listLocalVersions, listLocalVersionsByToken } from './anti-entropy-session.ts';

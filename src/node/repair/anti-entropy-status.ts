@@ -3,7 +3,7 @@
 import type { NodeId } from '../../core/config.ts';
 import type { UnreadableKey } from './corruption-recovery.ts';
 import type { CatchUpDetector, ComparisonSchedule } from './comparison-schedule.ts';
-import type { PartitionAuthority } from '../partition-authority.ts';
+import type { PartitionAuthority } from '../replica/partition-authority.ts';
 import type { PartitionResult } from './anti-entropy-session.ts';
 import type { MisplacedDataStatus } from './misplaced-data.ts';
 

@@ -9,7 +9,7 @@
  * otherwise run back to back. Client requests would then queue behind them, on this node and on the peer.
  */
 
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { sleep, type Clock } from '../../ports/clock.ts';
 
 export interface AntiEntropyWork {

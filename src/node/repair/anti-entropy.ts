@@ -24,9 +24,9 @@ import type { TokenRange } from '../../core/ring/token.ts';
 import type { CompareProgress } from '../../protocol/anti-entropy-messages.ts';
 import type { Store } from '../../storage/store.ts';
 import { buildAntiEntropyStatus, type AntiEntropyStatus, type PeerSyncState } from './anti-entropy-status.ts';
-import { BackgroundTask } from '../background-task.ts';
+import { BackgroundTask } from '../base/background-task.ts';
 import { CatchUpDetector, ComparisonSchedule, type ComparisonOutcome } from './comparison-schedule.ts';
-import type { NodeContext } from '../node-context.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
 import { CorruptionRecovery } from './corruption-recovery.ts';
 import { AntiEntropyThrottle } from './anti-entropy-throttle.ts';
 import { AntiEntropySession } from './anti-entropy-session.ts';
@@ -34,7 +34,7 @@ import { MisplacedDataMover } from './misplaced-data.ts';
 import type { TreeCompleteness } from '../pages/tree-completeness.ts';
 import { AntiEntropyClient } from './anti-entropy-client.ts';
 import { sharedPartitions } from '../../core/ring/owned-partitions.ts';
-import type { PartitionAuthority } from '../partition-authority.ts';
+import type { PartitionAuthority } from '../replica/partition-authority.ts';
 
 /** How long the task sleeps when it is idle, unless `wake` wakes it earlier. */
 const idleMs = 1_000;

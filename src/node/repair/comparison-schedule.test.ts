@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import type { RangeHash } from '../../core/merkle/range-hash.ts';
 import { CatchUpDetector, ComparisonSchedule } from './comparison-schedule.ts';
 

@@ -7,7 +7,7 @@
  * postponed by one interval, because any difference must have arisen since that heartbeat.
  */
 
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { emptyRangeHash, equalHashes, type RangeHash } from '../../core/merkle/range-hash.ts';
 
 /** The result of a comparison. */

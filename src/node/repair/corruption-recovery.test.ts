@@ -30,7 +30,7 @@ import {
   second,
   type SimHarness,
 } from '../../../test/support/node/sim-harness.ts';
-import { TaskList } from '../background-task.ts';
+import { TaskList } from '../base/background-task.ts';
 
 const key = bytes('the key');
 const partitions = 8;

@@ -23,7 +23,7 @@ import type { NodeId } from '../../core/config.ts';
 import { errorCodeOf } from '../../core/errors.ts';
 import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { reconcileRecords } from '../../core/siblings/sibling-record.ts';
 import { allTokens, compareTokens, formatToken, type Token, type TokenRange } from '../../core/ring/token.ts';
@@ -31,11 +31,11 @@ import { equalHashes, RunningHash } from '../../core/merkle/range-hash.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { TokenSummary } from '../../protocol/anti-entropy-messages.ts';
 import type { CorruptVersion, Store } from '../../storage/store.ts';
-import { BackgroundTask } from '../background-task.ts';
-import type { NodeContext } from '../node-context.ts';
+import { BackgroundTask } from '../base/background-task.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
 import { ownedPartitions, type OwnedPartition } from '../../core/ring/owned-partitions.ts';
 import type { AntiEntropyClient } from './anti-entropy-client.ts';
-import type { Replica } from '../replica.ts';
+import type { Replica } from '../replica/replica.ts';
 
 /** How long the task sleeps while nothing is corrupt. */
 const idleMs = 1_000;

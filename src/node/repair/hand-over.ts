@@ -11,7 +11,7 @@ import type { ErrorCode } from '../../core/errors.ts';
 import { buildRun } from '../../core/record/entry-run.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { PutRequest, RefusedRecord } from '../../protocol/messages.ts';
-import type { NodeContext } from '../node-context.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
 
 export type HandOverResult =
   /**

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { limits } from '../../core/limits.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { HandoffThrottle } from './handoff-throttle.ts';
 
 const pace = (): HandoffThrottle => new HandoffThrottle({ min: 200, max: 10_000 });

@@ -6,7 +6,7 @@
  * never exceeds `replicaLimits.hintReplayBytesPerSecond`.
  */
 
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { limits } from '../../core/limits.ts';
 
 /** The latency target for a batch. A slower batch delays the target node's own clients. */

@@ -5,7 +5,7 @@
  * Invariant: a hint is removed only after its target has acknowledged the record as durable, or has refused it as older than the tombstone
  * floor. In addition, the hint for a plain (non-Paxos) write is kept until a
  * quorum has stored or superseded the write (see W3 in replay-writes.ts), even if the key has moved to another region
- * (regions/former-home-hints.ts). The exception is the hint of a consensus version that
+ * (repair/former-home-hints.ts). The exception is the hint of a consensus version that
  * the target keeps refusing, for example because the version's pages no longer exist. Such hints never count towards a quorum, so the hint is
  * dropped and left to anti-entropy.
  *
@@ -16,15 +16,15 @@
 
 import type { NodeId } from '../../core/config.ts';
 import { StoreError, type ErrorCode } from '../../core/errors.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { limits } from '../../core/limits.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import { allTokens, nextToken, type Token } from '../../core/ring/token.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { Store } from '../../storage/store.ts';
-import { BackgroundTask } from '../background-task.ts';
-import type { NodeContext } from '../node-context.ts';
-import { offerHintsToHome, type HomeOfferOptions } from '../regions/former-home-hints.ts';
+import { BackgroundTask } from '../base/background-task.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
+import { offerHintsToHome, type HomeOfferOptions } from './former-home-hints.ts';
 import { HandoffThrottle } from './handoff-throttle.ts';
 import { splitIntoBatches, canDeleteCopy } from './hand-over.ts';
 import { deliverHints } from './replay-writes.ts';

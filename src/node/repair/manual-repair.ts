@@ -10,7 +10,7 @@ import { errorMessageOf } from '../../core/errors.ts';
 import { sleep } from '../../ports/clock.ts';
 import type { AntiEntropy, ForcedSession } from './anti-entropy.ts';
 import type { PeerRepairProgress, RepairReport } from './anti-entropy-status.ts';
-import type { NodeContext } from '../node-context.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
 import { sharedPartitions } from '../../core/ring/owned-partitions.ts';
 import type { AntiEntropyClient } from './anti-entropy-client.ts';
 

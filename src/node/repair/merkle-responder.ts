@@ -11,7 +11,7 @@ import { merkleRange, merkleRoot } from '../../core/merkle/merkle-tree.ts';
 import { compareTimes, type HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import type { KeyFilter } from '../../core/keys/key-branch.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { limits } from '../../core/limits.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
@@ -28,8 +28,8 @@ import type {
 } from '../../protocol/anti-entropy-messages.ts';
 import type { Store, VersionPage } from '../../storage/store.ts';
 import type { Observer } from '../../ports/observer.ts';
-import type { PartitionAuthority } from '../partition-authority.ts';
-import { adoptFloors } from '../floor/floor-adoption.ts';
+import type { PartitionAuthority } from '../replica/partition-authority.ts';
+import { adoptFloors } from './floor-adoption.ts';
 
 /** The requests served here. `compare-now` goes to this node's anti-entropy task, and `trace-key` to the key tracer. */
 export type MerkleRequest = Exclude<AntiEntropyRequest, { readonly kind: 'compare-now' | 'trace-key' }>;

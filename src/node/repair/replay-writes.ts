@@ -17,8 +17,8 @@ import type { StoredRecord } from '../../core/record/record.ts';
 import { getReplicaSet } from '../../core/ring/placement.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import { toSingleValueRecord } from '../../core/siblings/sibling-record.ts';
-import { plainWriteQuorum } from '../consensus/quorum-sizes.ts';
-import type { NodeContext } from '../node-context.ts';
+import { plainWriteQuorum } from '../quorum/quorum-sizes.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
 import { handOver, canDeleteCopy, type HandOverResult } from './hand-over.ts';
 
 /** A replica's reply for each record: an error code, or undefined if the replica accepted the record. */

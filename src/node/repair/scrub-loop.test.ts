@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import type { Observer } from '../../ports/observer.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import type { ScrubOptions, ScrubReport } from '../../storage/store.ts';
 import { ScrubLoop } from './scrub-loop.ts';
-import { TaskList } from '../background-task.ts';
+import { TaskList } from '../base/background-task.ts';
 
 const clean: ScrubReport = { records: 10, bytes: 1_000, corrupt: 0, sumMismatches: 0 };
 const hour = 3_600_000;

@@ -9,11 +9,11 @@
 
 import { defaultScrubMs } from '../../core/config.ts';
 import { errorMessageOf, StoreError } from '../../core/errors.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { ScrubReport, Store } from '../../storage/store.ts';
-import { BackgroundTask, type TaskList } from '../background-task.ts';
+import { BackgroundTask, type TaskList } from '../base/background-task.ts';
 
 export interface ScrubRun {
   /** True if an operator requested the scrub. */

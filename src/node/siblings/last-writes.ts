@@ -12,7 +12,7 @@
 import { readUint16, readUint48, writeUint16, writeUint48 } from '../../core/bytes/bytes.ts';
 import type { HlcTime } from '../../core/clock/hybrid-logical-clock.ts';
 import { murmurHash } from '../../core/ring/token.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 
 const slotBytes = 8;
 

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { withSimCluster, type SimHarness } from '../../../test/support/node/sim-harness.ts';
 import { formatDot } from '../../core/record/dot.ts';
-import type { SiblingWriteOutcome } from './siblings-api.ts';
+import type { SiblingWriteOutcome } from '../requests/api/siblings-api.ts';
 
 const siblings = [{ prefix: 'cart/', redis: 'refuse' }] as const;
 const key = new TextEncoder().encode('cart/1');

@@ -32,7 +32,7 @@ import type { NodeApi } from '../node-api.ts';
 import type { WriteOutcome } from '../requests/api/request-outcomes.ts';
 import { createWrite } from '../requests/api/client-request.ts';
 import { LastWrites } from './last-writes.ts';
-import type { SiblingsApi, SiblingsOutcome, SiblingWriteOutcome } from './siblings-api.ts';
+import type { SiblingsApi, SiblingsOutcome, SiblingWriteOutcome } from '../requests/api/siblings-api.ts';
 
 type SiblingWrite = Parameters<SiblingsApi['write']>[0];
 

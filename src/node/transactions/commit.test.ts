@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { ledgerKey } from '../../core/transactions/ledger.ts';
 import type { DecidedRecord } from '../consensus/decide.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { commitTransaction, type CommitOptions } from './commit.ts';
 
 test('if its ballot lapses between two batches of intents, a transaction withdraws the rest and aborts', async () => {

@@ -6,7 +6,7 @@ import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import { toNamedKey, type NamedKey } from '../consensus/pending-update.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import { DeferredIntents } from './deferred-intents.ts';
 
 const { intentDeferralMs, intentDeferralMsMax } = replicaLimits;

@@ -11,7 +11,7 @@
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { NamedKey } from '../consensus/pending-update.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 
 export interface DeferredIntentsOptions {
   readonly clock: Clock;

@@ -9,9 +9,9 @@ import { assert } from '../../core/errors.ts';
 import { countJointly, type ReplicaSet } from '../../core/ring/quorum.ts';
 import type { Token } from '../../core/ring/token.ts';
 import { ledgerKey, ledgerOverheadBytes, listedKeyBytes } from '../../core/transactions/ledger.ts';
-import { quorumSizes } from '../consensus/quorum-sizes.ts';
-import type { NodeContext } from '../node-context.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { quorumSizes } from '../quorum/quorum-sizes.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 
 export interface LedgerPoolOptions {
   /** Returns the current node context. The context is replaced when replica placement changes. */

@@ -7,8 +7,8 @@ import { defaultTiming } from '../../core/config.ts';
 import type { Dot } from '../../core/record/dot.ts';
 import { decodeLedger, encodeLedger, ledgerKey, type LedgerEntry } from '../../core/transactions/ledger.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
-import type { NodeContext } from '../node-context.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import type { UpdateOutcome } from '../requests/api/update-request.ts';
 import { TransactionLedgers } from './transaction-ledgers.ts';
 

@@ -27,10 +27,10 @@ import {
 } from '../../core/transactions/ledger.ts';
 import { sleep } from '../../ports/clock.ts';
 import { KeyState } from '../consensus/key-state.ts';
-import type { NodeContext } from '../node-context.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import type { NodeContext } from '../quorum/node-context.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import type { UpdateOutcome, Decision, CurrentValue } from '../requests/api/update-request.ts';
-import { readLedger } from './ledger-reads.ts';
+import { readLedger } from '../quorum/ledger-reads.ts';
 
 /**
  * The state of a transaction that this node coordinates.

@@ -18,7 +18,7 @@ import type { World } from '../../sim/kernel/simulation.ts';
 import { withOverrides } from '../../sim/with-overrides.ts';
 import type { Store } from '../../storage/store.ts';
 import type { NodeApi } from '../node-api.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 import type { UpdateOutcome } from '../requests/api/update-request.ts';
 
 const valueBytesMax = 500_000;

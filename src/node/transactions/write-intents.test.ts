@@ -14,7 +14,7 @@ import { murmur3 } from '../../core/ring/partitioner.ts';
 import { murmurHash } from '../../core/ring/token.ts';
 import { withOverrides } from '../../sim/with-overrides.ts';
 import type { Store } from '../../storage/store.ts';
-import { replicaLimits } from '../replica-limits.ts';
+import { replicaLimits } from '../base/replica-limits.ts';
 
 const keys = [keyOf(1), keyOf(2)] as const;
 const ledger = ledgerKey('n9', 0);

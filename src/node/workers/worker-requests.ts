@@ -23,11 +23,11 @@ import {
   type ForwardedRequest,
   type ForwardHandler,
   type PeerIncarnation,
-} from '../peers/forwarded-requests.ts';
+} from '../requests/forwarded-requests.ts';
 import type { PeerHealth } from '../peers/liveness/peer-health.ts';
 import type { PeerSuspicion } from '../peers/liveness/peer-suspicion.ts';
 import { RemoteCalls } from '../peers/rpc/remote-calls.ts';
-import { regionLimits } from '../regions/region-limits.ts';
+import { regionLimits } from '../base/region-limits.ts';
 import type { WaitingClient } from '../requests/admission/departed-clients.ts';
 import type { StallDetector } from '../requests/admission/stall-detector.ts';
 

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { CountedKeys, type CountedCall } from '../../../test/support/redis/counted-keys.ts';
 import { withRemoteKeys } from '../../../test/support/redis/remote-keys.ts';
 import { dumpNumberedStream } from '../../../test/support/values/numbered-stream.ts';
-import { replicaLimits } from '../../node/replica-limits.ts';
+import { replicaLimits } from '../../node/base/replica-limits.ts';
 import { commands } from '../server/table/command-table.ts';
 
 /**

@@ -2,7 +2,7 @@
  * Per-key queues. Updates that arrive while another update of their key is in flight run as the next batch, in order. So a hot key is
  * decoded and written once per batch, and a pipeline does not pay for one Paxos round per command.
  *
- * The proposer has per-key queues too (node/consensus/key-queues.ts). They let updates share a Paxos round, but each update there still
+ * The proposer has per-key queues too (node/updates/key-queues.ts). They let updates share a Paxos round, but each update there still
  * decodes and encodes the value, and takes a slot of admission control. Only the frontend can run several commands on one decoded value.
  *
  * An update is rejected if it has not started within `limits.queueWaitMsMax`.

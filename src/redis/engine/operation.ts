@@ -14,7 +14,7 @@ import { noDot, type Dot } from '../../core/record/dot.ts';
 import { keyBytes, keyToString } from '../../core/record/key-bytes.ts';
 import type { TimeBounds } from '../../core/clock/time-bounds.ts';
 import type { Span } from '../../ports/tracing.ts';
-import { replicaLimits } from '../../node/replica-limits.ts';
+import { replicaLimits } from '../../node/base/replica-limits.ts';
 import { ClientPresence, type WaitingClient } from '../../node/requests/admission/departed-clients.ts';
 import type { UpdateOutcome, MultiKeyDecision, UpdateInput } from '../../node/requests/api/update-request.ts';
 import type { ReadOutcome, WriteOutcome } from '../../node/requests/api/request-outcomes.ts';

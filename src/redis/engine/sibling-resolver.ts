@@ -20,7 +20,7 @@ import type {
   WriteRequest,
 } from '../../node/requests/api/client-request.ts';
 import { toRefusal } from '../../node/requests/api/write-validation.ts';
-import type { SiblingsApi } from '../../node/siblings/siblings-api.ts';
+import type { SiblingsApi } from '../../node/requests/api/siblings-api.ts';
 
 export class SiblingResolver implements ClientRequests {
   readonly #node: NodeApi;

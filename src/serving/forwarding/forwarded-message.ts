@@ -1,5 +1,5 @@
 /**
- * The encoding of requests and replies that frontends forward between regions and workers (node/peers/forwarded-requests.ts): a JSON header,
+ * The encoding of requests and replies that frontends forward between regions and workers (node/requests/forwarded-requests.ts): a JSON header,
  * followed by binary parts.
  *
  *   u32 length · header (JSON) · for each part: u32 length · bytes

@@ -6,7 +6,7 @@
  * reveals a timer, peer call or file that is never released.
  */
 
-import { replicaLimits } from '../../node/replica-limits.ts';
+import { replicaLimits } from '../../node/base/replica-limits.ts';
 import { limits } from '../../core/limits.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
 import type { NodeLoad } from '../node-load.ts';

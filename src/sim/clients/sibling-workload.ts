@@ -9,7 +9,7 @@
 import { errorCodeOf } from '../../core/errors.ts';
 import { readSiblings } from '../../core/siblings/sibling-record.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
-import type { SiblingsApi, SiblingsOutcome } from '../../node/siblings/siblings-api.ts';
+import type { SiblingsApi, SiblingsOutcome } from '../../node/requests/api/siblings-api.ts';
 import type { Violation } from '../checkers/violation.ts';
 import type { SimRandom } from '../kernel/sim-random.ts';
 import type { World } from '../kernel/simulation.ts';

@@ -7,7 +7,7 @@ import { computeRedisLimits, type RedisLimits } from '../../redis/redis-limits.t
 import { createRedisFrontend, type RedisFrontend } from '../../redis/server/redis-server.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { NodeApi } from '../../node/node-api.ts';
-import { regionLimits } from '../../node/regions/region-limits.ts';
+import { regionLimits } from '../../node/base/region-limits.ts';
 import { checkMemoryIsReleased, type MemorySample } from '../checkers/memory-is-released.ts';
 import type { Violation } from '../checkers/violation.ts';
 import type { World } from '../kernel/simulation.ts';

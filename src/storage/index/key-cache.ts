@@ -3,7 +3,7 @@
  *
  * Distinct keys may have the same token. But a version id, which consists of a timestamp and an actor,
  * identifies one write, and that write has one key. So a cached key is valid for every index slot with the same token and version id. A key
- * stays cached until a new key in the same set overwrites it. The cache is bounded and off-heap, like `node/arrival-log.ts`. Long
+ * stays cached until a new key in the same set overwrites it. The cache is bounded and off-heap, like `node/replica/arrival-log.ts`. Long
  * keys are not cached, because one more log read adds little to their cost.
  */
 

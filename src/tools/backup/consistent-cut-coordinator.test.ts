@@ -11,7 +11,7 @@ import {
   type StoredNode,
 } from '../../../test/support/frontends/stored-node.ts';
 import { SystemClock } from '../../platform/system-clock.ts';
-import { WritePause } from '../../node/backup/write-pause.ts';
+import { WritePause } from '../../node/replica/write-pause.ts';
 import { callRoute } from '../../program/api-client/typed-request.ts';
 import { takeBackup } from './take-backup.ts';
 

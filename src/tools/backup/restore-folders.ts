@@ -15,7 +15,7 @@ import { errnoOf } from '../../platform/disk/disk-error.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { syncFolder } from '../../platform/disk/sync-folder.ts';
 import type { Disk, ReleaseLock } from '../../ports/disk.ts';
-import { initialAuthority } from '../../node/partition-authority.ts';
+import { initialAuthority } from '../../node/replica/partition-authority.ts';
 import { ClusterFile, toStoredFields } from '../../storage/node-files/cluster-file.ts';
 import { CommandFailure } from '../../program/command-failure.ts';
 import { verifyFiles, type BackupManifest, type NodeBackup } from './backup-manifest.ts';

@@ -35,7 +35,11 @@ test('a drop is reported, so that the record follows it', () => {
 
 test('the functions of a layer are added up, whatever their subfolders', () => {
   const cost = { calls: 2, bytes: 8 };
-  const work = { 'node/replica.ts put': cost, 'node/peers/rpc.ts get size': cost, '(runtime) read': cost };
+  const work = {
+    'node/replica/replica.ts put': cost,
+    'node/peers/rpc.ts get size': cost,
+    '(runtime) read': cost,
+  };
   assert.deepEqual(sumByFolder(work), { node: { calls: 4, bytes: 16 }, '(runtime)': cost });
 });
 

@@ -69,10 +69,10 @@ import type { ClientRequests, KeyRequest } from '../../../src/node/requests/api/
 import { GroupKeys } from '../../../src/core/groups/group-keys.ts';
 import { exactTime, type TimeBounds } from '../../../src/core/clock/time-bounds.ts';
 import { branchLength } from '../../../src/core/keys/key-branch.ts';
-import { mergeBranches } from '../../../src/node/requests/coordinator/coordinate-branches.ts';
+import { mergeBranches } from '../../../src/node/coordinator/coordinate-branches.ts';
 import { countByScan } from '../../../src/node/counts/key-count.ts';
 import { GroupedKeys } from '../../../src/node/groups/grouped-keys.ts';
-import { RequestDurations } from '../../../src/node/requests/coordinator/request-durations.ts';
+import { RequestDurations } from '../../../src/node/coordinator/request-durations.ts';
 import { toRefusal } from '../../../src/node/requests/api/write-validation.ts';
 import { MessageExchange } from '../../../src/node/pubsub/message-exchange.ts';
 import type { Transport } from '../../../src/ports/transport.ts';
@@ -81,7 +81,7 @@ import { memoryMembers } from './memory-members.ts';
 import { memoryOperator } from './memory-operator.ts';
 import type { AntiEntropyStatus } from '../../../src/node/repair/anti-entropy-status.ts';
 import type { ScanCursor, StoreStatus } from '../../../src/storage/store.ts';
-import { TaskList } from '../../../src/node/background-task.ts';
+import { TaskList } from '../../../src/node/base/background-task.ts';
 
 /** The outcome of a read that fails to reach its quorum. */
 export const quorumNotMet = {

@@ -3,7 +3,7 @@
  * delay, unless a test delays or drops them.
  */
 
-import type { ForwardOutcome, ForwardHandler } from '../../../src/node/peers/forwarded-requests.ts';
+import type { ForwardOutcome, ForwardHandler } from '../../../src/node/requests/forwarded-requests.ts';
 import type { HomeApi, HomeRegionRequest } from '../../../src/node/regions/home-forwarder.ts';
 import type { MemoryNode } from './memory-node.ts';
 import { ClientPresence } from '../../../src/node/requests/admission/departed-clients.ts';

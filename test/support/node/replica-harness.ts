@@ -12,14 +12,14 @@ import type { PlacementTable } from '../../../src/core/ring/placement.ts';
 import type { Observer } from '../../../src/ports/observer.ts';
 import { ManualClock } from '../sim/manual-clock.ts';
 import type { Store } from '../../../src/storage/store.ts';
-import { Counters } from '../../../src/node/operator/counters.ts';
+import { Counters } from '../../../src/node/base/counters.ts';
 import { NodeClock } from '../../../src/node/peers/clock/node-clock.ts';
 import { placementFor } from '../core/placement-for.ts';
-import { Replica } from '../../../src/node/replica.ts';
-import { ArrivalLog } from '../../../src/node/arrival-log.ts';
+import { Replica } from '../../../src/node/replica/replica.ts';
+import { ArrivalLog } from '../../../src/node/replica/arrival-log.ts';
 import type { PageSources } from '../../../src/node/pages/tree-pages.ts';
 import { TreeCompleteness } from '../../../src/node/pages/tree-completeness.ts';
-import type { ClosedTimestamp } from '../../../src/node/floor/closed-timestamp.ts';
+import type { ClosedTimestamp } from '../../../src/node/replica/closed-timestamp.ts';
 
 /** Returns the configuration of n1 in a cluster of `quorum.n` nodes, where every node replicates every key. */
 export function createConfig(quorum: QuorumSettings): NodeConfig {

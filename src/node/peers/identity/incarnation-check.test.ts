@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { NodeId } from '../../../core/config.ts';
-import { replicaLimits } from '../../replica-limits.ts';
+import { replicaLimits } from '../../base/replica-limits.ts';
 import { limits } from '../../../core/limits.ts';
 import type { IncarnationWithLog } from '../../../core/cluster/incarnation.ts';
 import { IncarnationCheck } from './incarnation-check.ts';

@@ -15,7 +15,7 @@
  */
 
 import type { NodeId } from '../../../core/config.ts';
-import { replicaLimits } from '../../replica-limits.ts';
+import { replicaLimits } from '../../base/replica-limits.ts';
 import {
   describeKnownIncarnation,
   describeIncarnation,

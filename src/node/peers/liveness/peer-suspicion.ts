@@ -14,7 +14,7 @@
 
 import type { NodeId } from '../../../core/config.ts';
 import type { DiskState } from '../../../protocol/messages.ts';
-import { replicaLimits } from '../../replica-limits.ts';
+import { replicaLimits } from '../../base/replica-limits.ts';
 import { LatencyQuantile } from './latency-quantile.ts';
 
 /** The time at which a request was sent, and the current time. Both are monotonic. */

@@ -16,7 +16,7 @@
  */
 
 import type { NodeId } from '../../../core/config.ts';
-import { replicaLimits } from '../../replica-limits.ts';
+import { replicaLimits } from '../../base/replica-limits.ts';
 
 /** How many heartbeats it takes to probe each peer once. */
 export function heartbeatsPerRotation(peerCount: number): number {

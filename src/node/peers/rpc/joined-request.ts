@@ -19,7 +19,7 @@ import type {
   TraceContext,
 } from '../../../protocol/messages.ts';
 import { hasTrait, type RequestWith } from '../../../protocol/request-traits.ts';
-import { replicaLimits } from '../../replica-limits.ts';
+import { replicaLimits } from '../../base/replica-limits.ts';
 import type { CallResult } from './remote-calls.ts';
 
 export type JoinableRequest = RequestWith<'joinable'>;

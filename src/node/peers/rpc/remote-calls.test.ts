@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { NodeId } from '../../../core/config.ts';
 import { crc32 } from '../../../core/bytes/crc32.ts';
 import { limits } from '../../../core/limits.ts';
-import { replicaLimits } from '../../replica-limits.ts';
+import { replicaLimits } from '../../base/replica-limits.ts';
 import { encodeRecord } from '../../../core/record/record.ts';
 import type { Transport } from '../../../ports/transport.ts';
 import { decodeMessage } from '../../../protocol/message-codec.ts';

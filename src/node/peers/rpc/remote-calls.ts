@@ -9,7 +9,7 @@
 
 import type { NodeId } from '../../../core/config.ts';
 import type { HlcTime } from '../../../core/clock/hybrid-logical-clock.ts';
-import { replicaLimits } from '../../replica-limits.ts';
+import { replicaLimits } from '../../base/replica-limits.ts';
 import { limits } from '../../../core/limits.ts';
 import type { CancelTimer, Clock } from '../../../ports/clock.ts';
 import type { PeerIdentity, Transport } from '../../../ports/transport.ts';

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AdmissionLimit } from '../../../core/latency/admission-limit.ts';
-import { replicaLimits } from '../../replica-limits.ts';
+import { replicaLimits } from '../../base/replica-limits.ts';
 import { limits } from '../../../core/limits.ts';
 import { murmur3 } from '../../../core/ring/partitioner.ts';
 import { ManualClock } from '../../../../test/support/sim/manual-clock.ts';
 import { AdmissionGate, type Admission } from './admission-gate.ts';
 import { createWrite, type WriteRequest } from '../api/client-request.ts';
-import { LargeWriteLimiter } from './large-write-limiter.ts';
+import { LargeWriteLimiter } from '../../coordinator/large-write-limiter.ts';
 import { silentObserver } from '../../../ports/observer.ts';
 import { ClientPresence } from './departed-clients.ts';
 

@@ -26,7 +26,7 @@
 
 import { assert } from '../../../core/errors.ts';
 import { AdmissionLimit } from '../../../core/latency/admission-limit.ts';
-import { replicaLimits } from '../../replica-limits.ts';
+import { replicaLimits } from '../../base/replica-limits.ts';
 import type { CancelTimer, Clock } from '../../../ports/clock.ts';
 import type { Observer } from '../../../ports/observer.ts';
 import { findDropCause, type WaitingClient } from './departed-clients.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../../../core/config.ts';
-import { replicaLimits } from '../../replica-limits.ts';
+import { replicaLimits } from '../../base/replica-limits.ts';
 import { HintRateLimiter } from './hint-admission.ts';
 
 const [n2, n3] = ['n2' as NodeId, 'n3' as NodeId];

@@ -7,7 +7,7 @@
  */
 
 import type { NodeId } from '../../../core/config.ts';
-import { replicaLimits } from '../../replica-limits.ts';
+import { replicaLimits } from '../../base/replica-limits.ts';
 
 interface TokenBucket {
   tokens: number;

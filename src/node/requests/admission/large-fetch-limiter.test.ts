@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { replicaLimits } from '../../replica-limits.ts';
+import { replicaLimits } from '../../base/replica-limits.ts';
 import { LargeFetchLimiter } from './large-fetch-limiter.ts';
 
 test('fetches start in order while they fit the limit, and an oversized fetch runs alone', () => {

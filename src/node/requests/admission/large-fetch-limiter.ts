@@ -4,7 +4,7 @@
  */
 
 import { assert } from '../../../core/errors.ts';
-import { replicaLimits } from '../../replica-limits.ts';
+import { replicaLimits } from '../../base/replica-limits.ts';
 
 export class LargeFetchLimiter {
   readonly #queue: { readonly bytes: number; readonly start: () => void }[] = [];

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { ManualClock } from '../../../../test/support/sim/manual-clock.ts';
-import { replicaLimits } from '../../replica-limits.ts';
+import { replicaLimits } from '../../base/replica-limits.ts';
 import type { WaitingClient } from './departed-clients.ts';
 import { estimateWork, WorkLimiter, type WorkPermit } from './work-limiter.ts';
 

@@ -13,7 +13,7 @@ import type { MaybePromise } from '../../../core/async/maybe-promise.ts';
 import { assert, outOfRange } from '../../../core/errors.ts';
 import type { CancelTimer, Clock } from '../../../ports/clock.ts';
 import type { Observer } from '../../../ports/observer.ts';
-import { replicaLimits } from '../../replica-limits.ts';
+import { replicaLimits } from '../../base/replica-limits.ts';
 import { findDropCause, type WaitingClient } from './departed-clients.ts';
 
 export interface Work {

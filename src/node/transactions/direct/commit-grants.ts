@@ -10,9 +10,9 @@
  */
 
 import type { NodeId } from '../../../core/config.ts';
-import type { NodeContext } from '../../node-context.ts';
+import type { NodeContext } from '../../quorum/node-context.ts';
 import type { PeerHealth } from '../../peers/liveness/peer-health.ts';
-import { replicaLimits } from '../../replica-limits.ts';
+import { replicaLimits } from '../../base/replica-limits.ts';
 
 export interface CommitGrantsOptions {
   readonly nodeContext: Pick<NodeContext, 'clock' | 'rpc' | 'observer'> & {

@@ -10,7 +10,7 @@ import { unknownDirectCommit } from '../../../core/record/tagged-fields.ts';
 import { possibleRecords } from '../../../core/record/write-intent.ts';
 import type { InquiryReply } from '../../../protocol/direct-commit-messages.ts';
 import type { Store } from '../../../storage/store.ts';
-import type { NodeContext } from '../../node-context.ts';
+import type { NodeContext } from '../../quorum/node-context.ts';
 
 /**
  * Never rejects. `ageMsMax` is the maximum age of the ballot. A peer's unreadable version may hide the only trace. The coordinator's cannot,

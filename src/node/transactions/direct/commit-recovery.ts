@@ -20,7 +20,7 @@ import type { KeyLeases } from '../../consensus/key-leases.ts';
 import { KeyState } from '../../consensus/key-state.ts';
 import type { PaxosPhases, PrepareResult } from '../../consensus/paxos-phases.ts';
 import { toNamedKey } from '../../consensus/pending-update.ts';
-import { computeRefusalGraceMs } from '../../consensus/quorum-sizes.ts';
+import { computeRefusalGraceMs } from '../../quorum/quorum-sizes.ts';
 import { answerInquiry } from './commit-inquiry.ts';
 import type { Attempt, PendingCommit } from './pending-commit.ts';
 import { planRecovery } from './recovery-plan.ts';

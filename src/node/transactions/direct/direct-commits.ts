@@ -17,15 +17,15 @@ import {
   type ReadVersion,
 } from '../../../core/transactions/commit-entry.ts';
 import { sleep } from '../../../ports/clock.ts';
-import { BackgroundTask } from '../../background-task.ts';
+import { BackgroundTask } from '../../base/background-task.ts';
 import { hasSettledUpdate, type RoundProposal } from '../../consensus/decide.ts';
 import { awaitLocalWrite } from '../../consensus/fast-path.ts';
 import { totalPageBytes, type PaxosPhases } from '../../consensus/paxos-phases.ts';
 import { isRewrite } from '../../consensus/pending-update.ts';
 import type { Ballot } from '../../consensus/round-types.ts';
-import type { NodeContext } from '../../node-context.ts';
+import type { NodeContext } from '../../quorum/node-context.ts';
 import type { PeerHealth } from '../../peers/liveness/peer-health.ts';
-import { replicaLimits } from '../../replica-limits.ts';
+import { replicaLimits } from '../../base/replica-limits.ts';
 import { markUncommitted } from '../commit.ts';
 import { choosePath } from './choose-path.ts';
 import { CommitGrants } from './commit-grants.ts';

@@ -12,8 +12,8 @@ import type { CommitAttempt } from '../../../core/transactions/commit-entry.ts';
 import { Hold } from '../../../storage/write/held-keys.ts';
 import type { PendingCommits } from '../../../storage/write/pending-commits.ts';
 import { storeConsensusHints } from '../../consensus/accept-batch.ts';
-import { classifyRefusal, computeRefusalGraceMs } from '../../consensus/quorum-sizes.ts';
-import type { NodeContext } from '../../node-context.ts';
+import { classifyRefusal, computeRefusalGraceMs } from '../../quorum/quorum-sizes.ts';
+import type { NodeContext } from '../../quorum/node-context.ts';
 import type { CallResult } from '../../peers/rpc/remote-calls.ts';
 
 export interface Attempt extends CommitAttempt {

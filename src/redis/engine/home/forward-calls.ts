@@ -8,7 +8,7 @@
 
 import { StoreError } from '../../../core/errors.ts';
 import { formatDot, parseDot } from '../../../core/record/dot.ts';
-import type { ForwardOutcome } from '../../../node/peers/forwarded-requests.ts';
+import type { ForwardOutcome } from '../../../node/requests/forwarded-requests.ts';
 import {
   encodeForwarded,
   decodeForwarded,

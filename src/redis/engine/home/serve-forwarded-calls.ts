@@ -7,10 +7,10 @@
  */
 
 import { formatDot, parseDot } from '../../../core/record/dot.ts';
-import type { RemoteClient } from '../../../node/peers/forwarded-requests.ts';
+import type { RemoteClient } from '../../../node/requests/forwarded-requests.ts';
 import type { Access } from '../../../serving/access/access.ts';
 import { Users } from '../../../serving/access/users.ts';
-import { regionLimits } from '../../../node/regions/region-limits.ts';
+import { regionLimits } from '../../../node/base/region-limits.ts';
 import { encodeForwarded, decodeForwarded } from '../../../serving/forwarding/forwarded-message.ts';
 import { alwaysNext, ReplyAccount, Reservation } from '../../../serving/memory/reservation.ts';
 import type { Call } from '../call.ts';

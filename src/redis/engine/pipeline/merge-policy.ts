@@ -7,8 +7,8 @@
  */
 
 import { StoreError } from '../../../core/errors.ts';
-import { quorumSizes } from '../../../node/consensus/quorum-sizes.ts';
-import { replicaLimits } from '../../../node/replica-limits.ts';
+import { quorumSizes } from '../../../node/quorum/quorum-sizes.ts';
+import { replicaLimits } from '../../../node/base/replica-limits.ts';
 import { clientLimits } from '../../../serving/client-limits.ts';
 import { toBinaryText } from '../../../values/text-codec.ts';
 import { authorizeCall } from '../authorize-call.ts';

@@ -13,7 +13,7 @@ import {
   type SimHarnessOptions,
 } from '../../../../test/support/node/sim-harness.ts';
 import { murmurHash } from '../../../core/ring/token.ts';
-import { replicaLimits } from '../../../node/replica-limits.ts';
+import { replicaLimits } from '../../../node/base/replica-limits.ts';
 import { SimRandom } from '../../../sim/kernel/sim-random.ts';
 import { injectFaults } from '../../../../test/support/sim/inject-faults.ts';
 import { seedSweep } from '../../../../test/support/sweeps.ts';

@@ -1,6 +1,6 @@
 /** The forms in which a client can set, delete or read many keys at once: one command, a transaction, or a script. */
 
-import { replicaLimits } from '../../../node/replica-limits.ts';
+import { replicaLimits } from '../../../node/base/replica-limits.ts';
 import { valueBytesMax } from '../sim-redis.ts';
 import type { RedisCommand } from '../sim-redis-client.ts';
 import type { WideRequest } from './wide-history.ts';
