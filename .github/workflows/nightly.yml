@@ -17,16 +17,28 @@ defaults:
     shell: bash
 
 jobs:
+  # The archives contain the Node of .nvmrc (SECURITY.md), which Dependabot does not update.
+  newest-node:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 26
+          check-latest: true
+      - run: node --print process.versions.node | diff .nvmrc -
+
   list:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     outputs:
       jobs: ${{ steps.list.outputs.jobs }}
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-node@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with:
-          node-version: 26
+          node-version-file: .nvmrc
           cache: npm
       - run: make install
       - id: list
@@ -51,7 +63,7 @@ jobs:
     steps:
       - if: ${{ matrix.tools == '--applications' }}
         run: apt-get update && apt-get install --yes bzip2 ca-certificates git libatomic1 make sudo
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           # The former releases come from the history.
           fetch-depth: 0
@@ -94,7 +106,7 @@ jobs:
           sudo sysctl fs.inotify.max_user_instances=1024
           kind create cluster --name chart --config test/deploy/kubernetes/kind.yaml --wait 5m
           docker build --tag mini-dynamo:current .
-          release=$(npx node --print "require('./test/support/releases/release-list.ts').releases.at(-1).commit")
+          release=$(node --print "require('./test/support/releases/release-list.ts').releases.at(-1).commit")
           git archive "$release" | docker build --tag mini-dynamo:previous -
           kind load docker-image --name chart mini-dynamo:current mini-dynamo:previous
       - name: The job
@@ -109,7 +121,7 @@ jobs:
         if: ${{ always() }}
         run: cat ".tmp/nightly/${{ matrix.name }}.log"
       - if: ${{ failure() && startsWith(matrix.name, 'sick-nodes/') }}
-        uses: actions/upload-artifact@v6
+        uses: actions/upload-artifact@v7
         with:
           name: sick-nodes-${{ strategy.job-index }}
           path: .tmp/nightly/sick-nodes

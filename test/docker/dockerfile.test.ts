@@ -19,7 +19,7 @@ test('the Dockerfile has no mistake that a linter knows', () => {
 test('every stage starts from the official Node image of the major version that .nvmrc names', () => {
   const major = Number.parseInt(readFileSync(path.join(repository, '.nvmrc'), 'utf8'), 10);
   const images = dockerfile.getFROMs().map((from) => from.getImage());
-  assert.deepEqual(new Set(images), new Set([`node:${major}-bookworm-slim`]));
+  assert.deepEqual(new Set(images), new Set([`node:${major}-trixie-slim`]));
 });
 
 test('the image runs the node as an unprivileged user, and has a health check', () => {

@@ -4,9 +4,9 @@ description: Installs Node, Python, the packages, and the programs that the test
 runs:
   using: composite
   steps:
-    - uses: actions/setup-node@v5
+    - uses: actions/setup-node@v7
       with:
-        node-version: 26
+        node-version-file: .nvmrc
         cache: npm
     - run: make install
       shell: bash
