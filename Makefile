@@ -1,6 +1,4 @@
-# Every target is an npm script of the same name (package.json) behind an install that runs only when
-# needed. npm puts node_modules/.bin first, so that the scripts run on the pinned Node, not on the
-# machine's.
+# Every target is an npm script of the same name (package.json), behind a check of Node's version and an install that runs only when needed.
 
 NPM_RUN := npm run --silent
 # Each is written after an install; older than the lock file means out of date. Only checks, tests and benchmarks need the second.
@@ -12,15 +10,18 @@ COMPOSE := docker compose --profile more
 CONTAINERS = $(shell $(COMPOSE) ps --quiet $(if $(wildcard data/*/node.pid),,--all) 2>/dev/null)
 
 .DEFAULT_GOAL := help
-.PHONY: help install setup test test-system test-all test-quick nightly fmt fmtcheck lint typecheck up down ps logs smoke demo sim bench \
+.PHONY: help check-node install setup test test-system test-all test-quick nightly fmt fmtcheck lint typecheck up down ps logs smoke demo sim bench \
 	compare build docker-up docker-down clean
 
 help: ## this list
 	@node scripts/help.mjs
 
-setup: $(INSTALLED) ## install what running and building need
+check-node:
+	@node bin/check-node.mjs
 
-install: $(TOOLING)
+setup: check-node $(INSTALLED) ## install what running and building need
+
+install: check-node $(TOOLING)
 
 $(INSTALLED): package.json package-lock.json
 	@node scripts/install.mjs

@@ -4,8 +4,8 @@
  *
  * Exits with 1 if a node dies, does not recover, leaks from a budget, or misreports its limit. Needs Linux, root and `npm run build`.
  *
- *   npx node benchmark/container-memory.ts
- *   npx node benchmark/container-memory.ts --parent /sys/fs/cgroup --limit 2048 --only GET --seconds 45
+ *   node benchmark/container-memory.ts
+ *   node benchmark/container-memory.ts --parent /sys/fs/cgroup --limit 2048 --only GET --seconds 45
  */
 
 import assert from 'node:assert/strict';

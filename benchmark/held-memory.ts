@@ -5,8 +5,8 @@
  *
  * Exits with 1 if the node dies, if its resident memory exceeds the peak that the manual names, or if a request gets an unexpected error.
  *
- *   npx node benchmark/held-memory.ts
- *   npx node benchmark/held-memory.ts --only 'ZADD|MULTI' --heap 512 --bisections 0
+ *   node benchmark/held-memory.ts
+ *   node benchmark/held-memory.ts --only 'ZADD|MULTI' --heap 512 --bisections 0
  */
 
 import { parseArgs } from 'node:util';

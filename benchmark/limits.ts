@@ -5,8 +5,8 @@
  *
  * Exits with 1 if the node dies, if the lone client is refused, or if a request ends with neither its reply nor a refusal for overload.
  *
- *   npx node benchmark/limits.ts
- *   npx node benchmark/limits.ts --only 'HGETALL|MGET' --elements 100000 --largest 0
+ *   node benchmark/limits.ts
+ *   node benchmark/limits.ts --only 'HGETALL|MGET' --elements 100000 --largest 0
  */
 
 import { parseArgs } from 'node:util';

@@ -1,18 +1,15 @@
 #!/usr/bin/env node
 /**
- * The `mini-dynamo` launcher, in plain JavaScript. In a checkout it loads the TypeScript source. In an installed package it loads the
- * compiled program. If Node is too old in a checkout, the launcher re-executes itself under the pinned Node
- * runtime that npm installs, or tells the user how to get a newer Node.
+ * The `mini-dynamo` launcher. In a checkout it loads the TypeScript source, and in an installed package the compiled program.
  *
  * It also installs the dependencies of a fresh checkout, since `npx mini-dynamo` may be the first command run there.
  */
 
-import { spawn, spawnSync } from 'child_process';
-import { existsSync } from 'fs';
-import os from 'os';
-import { isatty } from 'tty';
-import { fileURLToPath } from 'url';
-import { checkArguments, isSupported, findPinnedRuntime, tooOldMessage } from './runtime.mjs';
+// oxlint-disable-next-line import/no-unassigned-import -- it exits on an old Node
+import './check-node.mjs';
+import { spawnSync } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 
 const source = new URL('../src/cli/main.ts', import.meta.url);
 const isCheckout = existsSync(source);
@@ -28,16 +25,8 @@ if (argumentError !== undefined) {
   !install()
 ) {
   process.exitCode = 1;
-} else if (isSupported(process.versions.node)) {
-  import(String(isCheckout ? source : new URL('../dist/cli/main.js', import.meta.url))).catch(fail);
 } else {
-  const executable = isCheckout ? findPinnedRuntime() : undefined;
-  if (executable === undefined) {
-    console.error(tooOldMessage(process.versions.node, isCheckout));
-    process.exitCode = 1;
-  } else {
-    runUnder(executable);
-  }
+  import(String(isCheckout ? source : new URL('../dist/cli/main.js', import.meta.url))).catch(fail);
 }
 
 /** Installs the checkout's dependencies, and returns whether that succeeded. */
@@ -48,28 +37,37 @@ function install() {
   );
 }
 
-/**
- * Runs this command under another runtime, with the same terminal, signals and exit status.
- * @param {string} executable
- */
-function runUnder(executable) {
-  const script = fileURLToPath(import.meta.url);
-  const child = spawn(executable, [script].concat(process.argv.slice(2)), { stdio: 'inherit' });
-  // A terminal sends SIGINT and SIGHUP to both processes, even if stdin is redirected. Forwarding them would deliver them twice.
-  const isInTerminal = [0, 1, 2].some((stream) => isatty(stream));
-  process.on('SIGTERM', () => child.kill('SIGTERM'));
-  process.on('SIGINT', () => isInTerminal || child.kill('SIGINT'));
-  process.on('SIGHUP', () => isInTerminal || child.kill('SIGHUP'));
-  child.on('error', fail);
-  child.on('exit', (code, signal) => {
-    process.exit(signal === null ? code : 128 + os.constants.signals[signal]);
-  });
-}
-
 /** @param {unknown} error */
 function fail(error) {
   console.error(error);
   if (isCheckout && error instanceof Error && 'code' in error && error.code === 'ERR_MODULE_NOT_FOUND')
     console.error('\nThis checkout may have changed since its packages were installed. Run: npm run setup');
   process.exit(1);
+}
+
+/**
+ * Returns an error message if an argument is not valid UTF-8, otherwise undefined. Node replaces every invalid byte with U+FFFD, so two
+ * different keys could collide.
+ * @param {readonly string[]} commandLine
+ * @returns {string | undefined}
+ */
+function checkArguments(commandLine) {
+  const index = commandLine.findIndex((argument) => argument.includes('\uFFFD'));
+  if (index < 0 || isCommandLineUtf8()) return undefined;
+  // The argument itself may hold a password.
+  return [
+    `Argument ${index + 1} is not UTF-8, so the program would get other bytes.`,
+    'Give a value with --file or on the standard input. Give a key of any bytes with --base64:',
+    '  mini-dynamo get --base64 Y2Fm6Q==',
+  ].join('\n');
+}
+
+/** Whether the raw command line is valid UTF-8, which means that the user really typed U+FFFD. This can be checked only on Linux. */
+function isCommandLineUtf8() {
+  try {
+    const bytes = readFileSync('/proc/self/cmdline');
+    return Buffer.from(bytes.toString('utf8')).equals(bytes);
+  } catch {
+    return false;
+  }
 }

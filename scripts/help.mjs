@@ -1,6 +1,6 @@
 /**
  * Lists the make targets, each with the equivalent npm script and its description from the Makefile's `##` comments. New users run this
- * first, so it must work on any Node version and without installed packages.
+ * first, so it must work without installed packages.
  */
 
 import { readFileSync } from 'node:fs';

@@ -48,7 +48,6 @@ export function resolveVersion(name: string, scratchFolder: string): Variant {
   run('git', 'clone', '--quiet', '--no-checkout', repository, '.');
   run('git', 'checkout', '--quiet', name);
   run('npm', 'ci', '--ignore-scripts', '--no-audit', '--no-fund');
-  run('node', 'scripts/link-runtime.mjs');
   return { name, program: join(cwd, programPath) };
 }
 

@@ -3,7 +3,7 @@
  * Extra arguments are passed to the compiler.
  */
 
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempDisposableSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { compile } from './compile-package.mjs';
 import { renameOutput } from './rename-output.mjs';
@@ -11,11 +11,8 @@ import { renameOutput } from './rename-output.mjs';
 const root = path.join(import.meta.dirname, '../..');
 const tempRoot = path.join(root, '.tmp');
 mkdirSync(tempRoot, { recursive: true });
-const folder = mkdtempSync(path.join(tempRoot, 'build-'));
-try {
-  await compile(path.join(folder, 'dist'), process.argv.slice(2));
-  rmSync(path.join(root, 'dist'), { recursive: true, force: true });
-  await renameOutput(path.join(folder, 'dist'), path.join(root, 'dist'));
-} finally {
-  rmSync(folder, { recursive: true, force: true });
-}
+using temporary = mkdtempDisposableSync(path.join(tempRoot, 'build-'));
+const folder = temporary.path;
+await compile(path.join(folder, 'dist'), process.argv.slice(2));
+rmSync(path.join(root, 'dist'), { recursive: true, force: true });
+await renameOutput(path.join(folder, 'dist'), path.join(root, 'dist'));

@@ -12,7 +12,7 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { build, stop } from 'esbuild';
-import { nodeMajorMin } from '../../bin/runtime.mjs';
+import { nodeMajorMin } from '../../bin/check-node.mjs';
 import { mainFields, rewritePlugin } from './bundle-cli.mjs';
 import { writePage } from './bundle-pages.mjs';
 import { selectPublicDeclarations } from './public-declarations.mjs';

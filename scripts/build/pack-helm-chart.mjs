@@ -4,7 +4,7 @@
  */
 
 import { execFileSync } from 'node:child_process';
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import manifest from '../../package.json' with { type: 'json' };
@@ -13,31 +13,28 @@ const [destination, repository] = process.argv.slice(2);
 if (destination === undefined || repository === undefined)
   throw new Error('name a folder and an image repository');
 const { version } = manifest;
-const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-chart-'));
-try {
-  const chart = path.join(folder, 'mini-dynamo');
-  cpSync(path.join(import.meta.dirname, '../../deploy/helm/mini-dynamo'), chart, { recursive: true });
-  const values = path.join(chart, 'values.yaml');
-  // The names of GitHub's repositories may have capitals, but those of images may not.
-  const image = `${repository.toLowerCase()}:${version}`;
-  writeFileSync(
-    values,
-    readFileSync(values, 'utf8').replace(/^image: .*$/m, () => `image: ${image}`),
-  );
-  execFileSync('helm', [
-    'package',
-    chart,
-    '--version',
-    version,
-    '--app-version',
-    version,
-    '--destination',
-    folder,
-  ]);
-  cpSync(
-    path.join(folder, `mini-dynamo-${version}.tgz`),
-    path.join(destination, `mini-dynamo-chart-${version}.tgz`),
-  );
-} finally {
-  rmSync(folder, { recursive: true, force: true });
-}
+using temporary = mkdtempDisposableSync(path.join(tmpdir(), 'mini-dynamo-chart-'));
+const folder = temporary.path;
+const chart = path.join(folder, 'mini-dynamo');
+cpSync(path.join(import.meta.dirname, '../../deploy/helm/mini-dynamo'), chart, { recursive: true });
+const values = path.join(chart, 'values.yaml');
+// The names of GitHub's repositories may have capitals, but those of images may not.
+const image = `${repository.toLowerCase()}:${version}`;
+writeFileSync(
+  values,
+  readFileSync(values, 'utf8').replace(/^image: .*$/m, () => `image: ${image}`),
+);
+execFileSync('helm', [
+  'package',
+  chart,
+  '--version',
+  version,
+  '--app-version',
+  version,
+  '--destination',
+  folder,
+]);
+cpSync(
+  path.join(folder, `mini-dynamo-${version}.tgz`),
+  path.join(destination, `mini-dynamo-chart-${version}.tgz`),
+);

@@ -7,10 +7,18 @@
  */
 
 import { execFileSync } from 'node:child_process';
-import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdtempDisposableSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { npmCommand } from '../../bin/runtime.mjs';
+import { npmCommand } from '../npm-command.mjs';
 import manifest from '../../package.json' with { type: 'json' };
 import { compile } from './compile-package.mjs';
 import { findRepositoryUrl } from './repository-url.mjs';
@@ -18,29 +26,26 @@ import { findRepositoryUrl } from './repository-url.mjs';
 const root = path.join(import.meta.dirname, '../..');
 const [destination = '.', ...compilerOptions] = process.argv.slice(2);
 const repositoryUrl = findRepositoryUrl();
-const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-package-'));
-try {
-  // Build in a temporary folder, because another process may be writing to the checkout's `dist`.
-  await compile(path.join(folder, 'dist'), compilerOptions);
-  for (const name of ['LICENSE', 'README.md', ...manifest.files]) {
-    if (name === 'dist') continue;
-    // Remove the files that npm excludes now, so that `rewriteLinks` treats them as missing.
-    if (name.startsWith('!')) rmSync(path.join(folder, name.slice(1)), { recursive: true, force: true });
-    else cpSync(path.join(root, name), path.join(folder, name), { recursive: true });
-  }
-  for (const name of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
-    if (name.endsWith('.md')) rewriteLinks(name);
-  }
-  const { scripts: _, devDependencies: __, workspaces: ___, allowScripts: ____, ...rest } = manifest;
-  writeFileSync(
-    path.join(folder, 'package.json'),
-    JSON.stringify({ ...rest, ...buildRepositoryFields() }, undefined, 2),
-  );
-  const args = ['pack', '--silent', '--pack-destination', path.resolve(destination), folder];
-  console.log(execFileSync(...npmCommand(args), { cwd: root, encoding: 'utf8' }).trim());
-} finally {
-  rmSync(folder, { recursive: true, force: true });
+using temporary = mkdtempDisposableSync(path.join(tmpdir(), 'mini-dynamo-package-'));
+const folder = temporary.path;
+// Build in a temporary folder, because another process may be writing to the checkout's `dist`.
+await compile(path.join(folder, 'dist'), compilerOptions);
+for (const name of ['LICENSE', 'README.md', ...manifest.files]) {
+  if (name === 'dist') continue;
+  // Remove the files that npm excludes now, so that `rewriteLinks` treats them as missing.
+  if (name.startsWith('!')) rmSync(path.join(folder, name.slice(1)), { recursive: true, force: true });
+  else cpSync(path.join(root, name), path.join(folder, name), { recursive: true });
 }
+for (const name of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
+  if (name.endsWith('.md')) rewriteLinks(name);
+}
+const { scripts: _, devDependencies: __, workspaces: ___, allowScripts: ____, ...rest } = manifest;
+writeFileSync(
+  path.join(folder, 'package.json'),
+  JSON.stringify({ ...rest, ...buildRepositoryFields() }, undefined, 2),
+);
+const args = ['pack', '--silent', '--pack-destination', path.resolve(destination), folder];
+console.log(execFileSync(...npmCommand(args), { cwd: root, encoding: 'utf8' }).trim());
 
 /** The `package.json` fields that link to the repository; empty if the git remote is not a public address. */
 function buildRepositoryFields() {

@@ -2,16 +2,18 @@
  * npm's `prepare` script, which compiles `dist/`. It is needed for installs from a git URL, which do not run `prepack`, and for projects
  * that link this folder. In a checkout, the CLI runs from the sources, but the package's exports point to `dist/`.
  *
- * After `npm install` or `npm ci` in a checkout, it first installs the workspaces, which `.npmrc` leaves out. A package that is prepared as
- * another project's dependency does without them, so the build must run on every Node that the package supports.
+ * After `npm install` or `npm ci` in a checkout, it first installs the workspace `tooling`, which `.npmrc` leaves out. A package that is prepared as
+ * another project's dependency does without it.
  *
  * Types are not checked, because a user who installs the package cannot fix them.
  */
 
+// oxlint-disable-next-line import/no-unassigned-import -- it exits on an old Node
+import '../../bin/check-node.mjs';
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import path from 'node:path';
-import { npmCommand } from '../../bin/runtime.mjs';
+import { npmCommand } from '../npm-command.mjs';
 
 const root = path.join(import.meta.dirname, '../..');
 

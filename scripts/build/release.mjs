@@ -7,7 +7,7 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { npmCommand } from '../../bin/runtime.mjs';
+import { npmCommand } from '../npm-command.mjs';
 
 const root = process.cwd();
 const [version = ''] = process.argv.slice(2);

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Checks that each archive contains the same Node, byte for byte, as the download that Node's own checksums name. The runtime's npm packages
-# are not published by the Node project, so package-lock.json does not show that.
+# are not published by the Node project, so the registry's checksums do not show that.
 #
 #   sh scripts/build/verify-runtime.sh ARCHIVE...     NODEJS_ORG_MIRROR replaces https://nodejs.org/dist
 set -eu

@@ -12,7 +12,7 @@
  */
 
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempDisposableSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import {
@@ -270,12 +270,8 @@ function run(program, args, folder) {
 
 /** @param {(folder: string) => void} use */
 function withTemporaryFolder(use) {
-  const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-tools-'));
-  try {
-    use(folder);
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
+  using folder = mkdtempDisposableSync(path.join(tmpdir(), 'mini-dynamo-tools-'));
+  use(folder.path);
 }
 
 /** @param {string} name */

@@ -15,7 +15,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { constants, setPriority, tmpdir } from 'node:os';
 import path from 'node:path';
 import { parseArgs, stripVTControlCharacters } from 'node:util';
-import { isSupported, npmCommand, tooOldMessage } from '../../bin/runtime.mjs';
+import { npmCommand } from '../npm-command.mjs';
 import { deferredReason, isInContinuousIntegration, isInGate, unsupportedPrefix } from './environment.mjs';
 import { readEvents } from './event-log.mjs';
 import { slowTitle } from './suites.mjs';
@@ -45,10 +45,6 @@ const stages = values.quick
  * have none: on a busy machine, they would hardly run at all.
  */
 const background = scope === 'node' || isInGate() ? [] : stages.filter((stage) => stage !== 'test:e2e');
-if (!isSupported(process.versions.node)) {
-  console.error(tooOldMessage(process.versions.node));
-  process.exit(1);
-}
 
 const unknown = requestedStages.filter((name) => !stages.includes(name));
 if (unknown.length > 0) {

@@ -2,7 +2,7 @@
  * A seeded fuzzer for every route that accepts JSON, run against a real node with a small heap. The routes and their body schemas come from
  * `/openapi.json`. The node must not crash or return status 500, and its responses must match that document.
  *
- *   npx node test/e2e/json-fuzz.ts --seed 7 --rounds 50
+ *   node test/e2e/json-fuzz.ts --seed 7 --rounds 50
  */
 
 import assert from 'node:assert/strict';

@@ -3,7 +3,7 @@
  * scripts. Both servers must give the same replies, with errors compared by their first word, and hold the same data
  * afterwards. Commands and options of later versions are left out.
  *
- *   REDIS_SEED=7 REDIS_ROUNDS=20000 npx node --test test/e2e/redis-transactions.test.ts
+ *   REDIS_SEED=7 REDIS_ROUNDS=20000 node --test test/e2e/redis-transactions.test.ts
  */
 
 import assert from 'node:assert/strict';

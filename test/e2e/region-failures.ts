@@ -2,7 +2,7 @@
  * Plays the table of failures in docs/operations/regions.md on two regions of three real nodes, in a network of their own. The rows that need
  * only one node per region are in region-recovery.test.ts. After each failure, every node must return all writes and deletes.
  *
- *   npx node test/e2e/region-failures.ts [name…]
+ *   node test/e2e/region-failures.ts [name…]
  */
 
 import assert from 'node:assert/strict';

@@ -1,5 +1,5 @@
 /**
- * Runs the README's first commands in a fresh clone of the last commit, with the machine's own Node and an empty home folder. Root runs
+ * Runs the README's first commands in a fresh clone of the last commit, with an empty home folder. Root runs
  * them as `nobody`, since its privileges would hide a missing permission. They need the npm registry, and the ports of `nodes.json`.
  */
 
@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { execFileSync, spawnSync, type SpawnSyncReturns } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { join } from 'node:path';
 
 import { until } from '../support/wait.ts';
 
@@ -16,13 +16,7 @@ const isRoot = process.getuid?.() === 0;
 const home = mkdtempSync(join(tmpdir(), 'quick-start-'));
 const clone = join(home, 'mini-dynamo');
 const inherited = Object.entries(process.env).filter(([name]) => !/^(?:npm_|XDG_|MAKE|CI$)/.test(name));
-const folders = (process.env['PATH'] ?? '').split(delimiter).filter((path) => !path.includes('node_modules'));
-const env = {
-  ...Object.fromEntries(inherited),
-  HOME: home,
-  TMPDIR: join(home, 'tmp'),
-  PATH: folders.join(delimiter),
-};
+const env = { ...Object.fromEntries(inherited), HOME: home, TMPDIR: join(home, 'tmp') };
 
 // With hard links, `chown` would also change the objects of this repository.
 execFileSync('git', ['clone', '--quiet', '--no-hardlinks', join(import.meta.dirname, '../..'), clone]);

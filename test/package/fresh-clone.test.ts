@@ -1,4 +1,4 @@
-/** The first command in a checkout, whose workspaces are empty stand-ins. `published.test.ts` tests the real build. */
+/** The first command in a checkout, whose packages are empty stand-ins. `published.test.ts` tests the real build. */
 
 import assert from 'node:assert/strict';
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -14,8 +14,9 @@ const repository = path.join(import.meta.dirname, '../..');
 test('npm run package installs the packages of a fresh clone, but only once', async (t) => {
   const folder = await createClone(t);
   assert.equal(run('npm', ['run', '--silent', 'package', '--', 'first'], folder), 'first\n');
-  // Another install would fail without this file.
-  rmSync(path.join(folder, 'runtime/package.json'));
+  // Another install would fail without these files.
+  rmSync(path.join(folder, 'compiler/package.json'));
+  rmSync(path.join(folder, 'package-lock.json'));
   assert.equal(run('npm', ['run', '--silent', 'package', '--', 'second'], folder), 'second\n');
 });
 
@@ -24,26 +25,26 @@ for (const [command, expected] of [
   ['run setup -- --tooling', ['compiler', 'mini-dynamo-tooling']],
   ['install', ['compiler', 'mini-dynamo-tooling']],
   ['ci', ['compiler', 'mini-dynamo-tooling']],
-  ['ci --ignore-scripts', []],
+  ['ci --ignore-scripts', ['compiler']],
 ] as const) {
-  test(`npm ${command} installs ${expected.length} of the 2 workspaces, and leaves the lock file alone`, async (t) => {
+  test(`npm ${command} installs ${expected.join(' and ')}, and leaves the lock file alone`, async (t) => {
     const folder = await createClone(t);
     const readLock = (): string => readFileSync(path.join(folder, 'package-lock.json'), 'utf8');
     const lock = readLock();
     run('npm', command.split(' '), folder);
-    assert.deepEqual(listInstalledWorkspaces(folder), expected);
+    assert.deepEqual(listInstalled(folder), expected);
     assert.equal(readLock(), lock);
   });
 }
 
-test('a project that links the checkout installs no workspace in it', async (t) => {
+test('a project that links the checkout installs nothing in it', async (t) => {
   const [folder, project] = [await createClone(t), await temporaryFolder(t)];
   writeFileSync(path.join(project, 'package.json'), '{}');
   run('npm', ['install', '--offline', '--no-audit', folder], project);
-  assert.deepEqual(listInstalledWorkspaces(folder), []);
+  assert.deepEqual(listInstalled(folder), []);
 });
 
-function listInstalledWorkspaces(folder: string): string[] {
+function listInstalled(folder: string): string[] {
   return ['compiler', 'mini-dynamo-tooling'].filter((name) =>
     existsSync(path.join(folder, 'node_modules', name)),
   );
@@ -54,19 +55,17 @@ async function createClone(t: TestContext): Promise<string> {
   for (const name of ['bin', 'scripts'])
     cpSync(path.join(repository, name), path.join(folder, name), { recursive: true });
   const { name, workspaces, scripts } = manifest;
-  for (const part of [...workspaces, 'library']) mkdirSync(path.join(folder, part));
+  for (const part of [...workspaces, 'compiler']) mkdirSync(path.join(folder, part));
   const files = {
-    // npm leaves out the workspaces only if the root has a dependency.
     'package.json': JSON.stringify({
       name,
       workspaces,
       scripts,
-      devDependencies: { library: 'file:library' },
+      devDependencies: { compiler: 'file:compiler' },
     }),
-    'library/package.json': '{}',
     '.npmrc': `${readFileSync(path.join(repository, '.npmrc'), 'utf8')}offline=true`,
-    'runtime/package.json': '{"name":"compiler"}',
-    'runtime/index.js': 'console.log(process.argv[2]);',
+    'compiler/package.json': '{"name":"compiler"}',
+    'compiler/index.js': 'console.log(process.argv[2]);',
     'tooling/package.json': '{"name":"mini-dynamo-tooling"}',
     'scripts/build/pack-tarball.mjs': "import 'compiler';",
   };

@@ -65,7 +65,7 @@ after(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
 test('the package holds the compiled program and what it reads, and no source or test', () => {
   for (const file of [
     'bin/mini-dynamo.mjs',
-    'bin/runtime.mjs',
+    'bin/check-node.mjs',
     'dist/cli/main.js',
     'dist/cli/simulate/seed-worker.js',
     'dist/client/client.js',

@@ -6,7 +6,6 @@ import { globSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { test } from 'node:test';
 import manifest from '../../package.json' with { type: 'json' };
-import runtime from '../../runtime/package.json' with { type: 'json' };
 import { rewritePlugin } from '../../scripts/build/bundle-cli.mjs';
 import { gateFiles, listGateSuite, nightlyFiles } from '../../scripts/test/gate.mjs';
 import { isEndToEnd, listSuite, slowTitle } from '../../scripts/test/suites.mjs';
@@ -43,11 +42,7 @@ test('the script that starts nodes runs the bundled program', () => {
 });
 
 test('every dependency is pinned to one version', () => {
-  const versions = Object.entries({
-    ...manifest.devDependencies,
-    ...tooling.devDependencies,
-    ...runtime.optionalDependencies,
-  });
+  const versions = Object.entries({ ...manifest.devDependencies, ...tooling.devDependencies });
   assert.deepEqual(
     versions.filter(([, version]) => !/^(?:npm:[\w-]+@)?\d+\.\d+\.\d+$/.test(version)),
     [],

@@ -1,7 +1,7 @@
 /**
  * Runs only the simulator seeds whose clients use Redis connections, on all cores, and reports every failure.
  *
- *     npx node test/simulation/connection-seeds.ts [--seed FIRST] [--seeds 500] [--jobs N] [--only pipelines]
+ *     node test/simulation/connection-seeds.ts [--seed FIRST] [--seeds 500] [--jobs N] [--only pipelines]
  *
  * The first seed is random by default. `--only` selects the scenarios whose names contain a text. `simulate --seed N` replays a failure.
  */

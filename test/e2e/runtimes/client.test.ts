@@ -23,7 +23,7 @@ const skip =
 
 test('the client library in each runtime', { skip }, async (t) => {
   const runtimes = [
-    { name: 'the pinned Node', command: [process.execPath], isNode: true, handshake: 'unknown' },
+    { name: 'Node', command: [process.execPath], isNode: true, handshake: 'unknown' },
     { name: 'Bun', command: [pinnedBun.program], isNode: false, handshake: 'unknown' },
     { name: 'Deno', command: [pinnedDeno.program, 'run', '-A'], isNode: false, handshake: 'applied' },
   ];

@@ -6,7 +6,7 @@ import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
 import path from 'node:path';
 import { promisify } from 'node:util';
 
-import { npmCommand } from '../../../bin/runtime.mjs';
+import { npmCommand } from '../../../scripts/npm-command.mjs';
 
 const installTimeoutMs = 600_000;
 const cache = path.join(import.meta.dirname, '../../../node_modules/.cache');
