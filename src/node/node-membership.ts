@@ -3,7 +3,7 @@
 import { StoreError } from '../core/errors.ts';
 import type { NodeConfig, NodeId } from '../core/config.ts';
 import type { StoredData } from '../core/cluster/region-link.ts';
-import type { KeyValueApi } from './node-api.ts';
+import type { KeyValueApi } from './requests/api/client-api.ts';
 import type { NodeOptions } from './node-options.ts';
 import type { PeerLiveness } from './peer-liveness.ts';
 import { listDeletedKeys } from './regions/deleted-keys.ts';

@@ -13,7 +13,7 @@ import { yieldToEventLoop } from '../ports/clock.ts';
 import { AtomicUpdates } from './updates/atomic-updates.ts';
 import { countKeys, type KeyCountOptions } from './counts/key-count.ts';
 import type { LocalKnowledge } from './transactions/atomic-collect.ts';
-import type { RecordRequests } from './groups/key-migration.ts';
+import type { RecordRequests } from './transactions/record-requests.ts';
 import { NodeGroups, type NodeGroupsOptions } from './node-groups.ts';
 import type { NodeApi } from './node-api.ts';
 import type { NodeContext } from './quorum/node-context.ts';

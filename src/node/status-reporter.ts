@@ -8,14 +8,14 @@ import type { DiskWatchdog } from './master/disk-watchdog.ts';
 import type { MasterTracker } from './master/master-tracker.ts';
 import type { Membership } from './members/membership.ts';
 import type {
-  FloorStatus,
   Health,
   HintStatus,
   KeyPlacement,
   PeerStatus,
   RingStatus,
   StatusApi,
-} from './node-api.ts';
+} from './operator/status-api.ts';
+import type { FloorStatus } from './floor/floor-status.ts';
 import type { PeerLiveness } from './peer-liveness.ts';
 import type { AntiEntropyStatus } from './repair/anti-entropy-status.ts';
 import type { RequestPipeline } from './request-pipeline.ts';

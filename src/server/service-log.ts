@@ -9,7 +9,7 @@ import { formatDuration } from '../core/text/format-duration.ts';
 import { pluralize } from '../core/text/pluralize.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { LogFields, Observer } from '../ports/observer.ts';
-import type { StatusApi } from '../node/node-api.ts';
+import type { StatusApi } from '../node/operator/status-api.ts';
 import { BackgroundTask, type TaskList } from '../node/base/background-task.ts';
 import { programLimits } from '../program/program-limits.ts';
 

@@ -9,7 +9,7 @@
 import * as z from 'zod';
 import { badRequest, StoreError } from '../../core/errors.ts';
 import { clientLimits } from '../../serving/client-limits.ts';
-import type { InspectionRecord, LocalInspection } from '../../node/node-api.ts';
+import type { InspectionRecord, LocalInspection } from '../../node/operator/operator-api.ts';
 import type { ScanCursor } from '../../storage/store.ts';
 import { integerSchema } from '../../api/integer-schema.ts';
 import { versionMetadataJson, recordJson } from './inspection-json.ts';

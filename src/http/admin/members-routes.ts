@@ -25,7 +25,8 @@ import {
 } from '../../core/cluster/cluster-record.ts';
 import { toCliRecord, serializeClusterRecord } from '../../core/cluster/cluster-record-json.ts';
 import { countReplicas } from '../../core/cluster/replication-factor.ts';
-import type { MembersApi, MemberStatus, NodeApi, RemovedMember } from '../../node/node-api.ts';
+import type { NodeApi } from '../../node/node-api.ts';
+import type { MembersApi, MemberStatus, RemovedMember } from '../../node/operator/members-api.ts';
 import { cachesSchema } from '../../api/caches-schema.ts';
 import { siblingListSchema, siblingsToJson } from '../../api/siblings-schema.ts';
 import { checkGroupsSpareCaches, setCacheLimits } from './cache-settings.ts';

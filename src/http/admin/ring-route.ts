@@ -1,7 +1,8 @@
 /** `GET /ring`: lists each partition's replicas, so that clients can send a request directly to a replica of its key. */
 
 import type { Ring } from '../../client/ring.ts';
-import type { MembersApi, NodeApi } from '../../node/node-api.ts';
+import type { NodeApi } from '../../node/node-api.ts';
+import type { MembersApi } from '../../node/operator/members-api.ts';
 import { json, route, type Route } from '../route.ts';
 
 type RingSource = Pick<NodeApi, 'id' | 'partitioner'> & {

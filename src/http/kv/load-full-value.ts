@@ -3,7 +3,7 @@
 import { StoreError } from '../../core/errors.ts';
 import { estimateTreeBytes } from '../../core/btree/tree-value.ts';
 import { formatSize } from '../../core/text/format-size.ts';
-import type { KeyValueApi } from '../../node/node-api.ts';
+import type { KeyValueApi } from '../../node/requests/api/client-api.ts';
 import type { ReadOutcome } from '../../node/requests/api/request-outcomes.ts';
 import { pagesUnavailableRefusal, withPages, type TreePages } from '../../node/pages/tree-pages.ts';
 import { clientLimits } from '../../serving/client-limits.ts';

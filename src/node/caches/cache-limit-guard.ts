@@ -8,15 +8,14 @@ import { badRequest } from '../../core/errors.ts';
 import { formatSize } from '../../core/text/format-size.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { StoreCaches } from '../../storage/caches/store-caches.ts';
-import type { NodeApi } from '../node-api.ts';
-import type { CachesApi, CachesStatus } from './caches-api.ts';
+import type { CachesApi, CachesStatus, CacheHost } from './caches-api.ts';
 
 /** A size limit must be confirmed if the current usage exceeds it by more than this factor. */
 const shrinkFactorMax = 10;
 const confirmWithinMs = 60_000;
 
 interface CacheDependencies {
-  readonly node: Pick<NodeApi, 'id' | 'members'>;
+  readonly node: Pick<CacheHost, 'id' | 'members'>;
   readonly caches: Pick<StoreCaches, 'estimate'>;
 }
 

@@ -29,15 +29,14 @@ import type { Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { CacheMeasurement, StoreCaches } from '../../storage/caches/store-caches.ts';
 import { BackgroundTask } from '../base/background-task.ts';
-import type { NodeApi } from '../node-api.ts';
 import { InternalChannel } from '../pubsub/internal-channel.ts';
 import { futureRate } from '../peers/clock/clock-start.ts';
-import type { CachesApi, CachesStatus } from './caches-api.ts';
+import type { CachesApi, CachesStatus, CacheHost } from './caches-api.ts';
 import { TaggedKeySearch } from './tagged-key-search.ts';
 
 export interface CacheTrimmerOptions {
   readonly node: Pick<
-    NodeApi,
+    CacheHost,
     'id' | 'members' | 'peers' | 'messages' | 'wallNow' | 'timestampNow' | 'ring' | 'tasks' | 'scan'
   >;
   readonly caches: StoreCaches;

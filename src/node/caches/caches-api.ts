@@ -1,4 +1,10 @@
 import type { CacheLimit, CacheSettings } from '../../core/caches/cache-limits.ts';
+import type { NodeId } from '../../core/config.ts';
+import type { TaskList } from '../base/background-task.ts';
+import type { MembersApi } from '../operator/members-api.ts';
+import type { StatusApi } from '../operator/status-api.ts';
+import type { MessagesApi } from '../pubsub/message-exchange.ts';
+import type { AdmissionApi, ClockApi, KeyValueApi, UpdateApi } from '../requests/api/client-api.ts';
 
 export interface CacheStatus extends CacheLimit {
   /** The total size of the cache's keys and values, counting one replica of each; undefined until all nodes have reported. */
@@ -26,4 +32,12 @@ export interface CachesApi {
    * cache and has not been confirmed (cache-limit-guard.ts).
    */
   set(limits: readonly CacheLimit[], options?: { readonly isConfirmed?: boolean }): Promise<void>;
+}
+
+/** The node as eviction sees it. Eviction reads and writes keys as a client does. */
+export interface CacheHost extends ClockApi, KeyValueApi, UpdateApi, AdmissionApi, StatusApi {
+  readonly id: NodeId;
+  readonly tasks: TaskList;
+  readonly members: MembersApi;
+  readonly messages: MessagesApi;
 }

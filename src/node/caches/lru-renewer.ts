@@ -15,12 +15,12 @@ import { originalWriteTime } from '../../core/record/imported-dot.ts';
 import { copyKey, keyView, keyToString, type KeyBytes } from '../../core/record/key-bytes.ts';
 import type { Observer } from '../../ports/observer.ts';
 import type { KeyAccessListener } from '../pubsub/key-notifications.ts';
-import type { NodeApi } from '../node-api.ts';
 import { toPutMutation } from '../requests/api/update-request.ts';
 import type { CacheTrimmer } from './cache-trimmer.ts';
+import type { CacheHost } from './caches-api.ts';
 
 export interface LruRenewerOptions {
-  readonly node: Pick<NodeApi, 'update' | 'groupOf' | 'isSaturated'>;
+  readonly node: Pick<CacheHost, 'update' | 'groupOf' | 'isSaturated'>;
   readonly trimmer: Pick<CacheTrimmer, 'getMidpointMs' | 'hasOldValues'>;
   readonly observer: Observer;
 }

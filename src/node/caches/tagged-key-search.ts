@@ -10,11 +10,11 @@ import { allTokens } from '../../core/ring/token.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Observer } from '../../ports/observer.ts';
 import { BackgroundTask } from '../base/background-task.ts';
-import type { NodeApi } from '../node-api.ts';
 import type { ScanPosition } from '../requests/api/request-outcomes.ts';
+import type { CacheHost } from './caches-api.ts';
 
 export interface TaggedKeySearchOptions {
-  readonly node: Pick<NodeApi, 'scan' | 'tasks'>;
+  readonly node: Pick<CacheHost, 'scan' | 'tasks'>;
   /** The prefixes to look for; none if another member searches. */
   readonly listPrefixes: () => readonly string[];
   readonly clock: Clock;

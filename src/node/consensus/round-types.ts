@@ -1,11 +1,9 @@
 import type { ReplicaSet } from '../../core/ring/quorum.ts';
 import type { Dot } from '../../core/record/dot.ts';
+import type { StoredRecord } from '../../core/record/record.ts';
 import type { Token } from '../../core/ring/token.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
 import type { Refusal } from '../requests/api/write-validation.ts';
-import type { DeferredIntents } from '../transactions/deferred-intents.ts';
-import type { LedgerPool } from '../transactions/ledger-pool.ts';
-import type { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
 import type { StallDetector } from '../requests/admission/stall-detector.ts';
 import type { KeyLeases } from './key-leases.ts';
 import type { PaxosPhases } from './paxos-phases.ts';
@@ -16,9 +14,8 @@ export interface RoundOptions extends Pick<UpdateContext, 'describeReplicas'> {
   readonly phases: () => PaxosPhases;
   readonly replicaSetOf: (token: Token) => ReplicaSet;
   readonly actor: string;
-  readonly ledgers: TransactionLedgers;
-  readonly ledgerPool: LedgerPool;
-  readonly deferredIntents: DeferredIntents;
+  /** See `TransactionLedgers.resolveLocally`. */
+  readonly ledgers: { resolveLocally(intent: StoredRecord): StoredRecord | undefined };
   readonly leases: KeyLeases;
   readonly stallDetector: Pick<StallDetector, 'watchSave' | 'dropIfAbandoned'>;
   /** See `UpdateAdmission.admitGrowth`. */

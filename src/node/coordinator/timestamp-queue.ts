@@ -12,7 +12,6 @@
  */
 
 import { assert } from '../../core/errors.ts';
-import { stalledDiskRefusal } from '../master/disk-watchdog.ts';
 import type { NodeContext } from '../quorum/node-context.ts';
 import type { StallDetector } from '../requests/admission/stall-detector.ts';
 import type { WriteRequest } from '../requests/api/client-request.ts';
@@ -21,6 +20,7 @@ import {
   stalledNodeRefusal,
   toRefusal,
   type Refusal,
+  stalledDiskRefusal,
 } from '../requests/api/write-validation.ts';
 
 /** Sends writes with their timestamps from arrival, or with new ones. */

@@ -10,12 +10,12 @@ import { toKeyIntervals, type KeyInterval } from '../../core/keys/key-scope.ts';
 import { isExpiredBy } from '../../core/record/expired-stub.ts';
 import { keyBytes } from '../../core/record/key-bytes.ts';
 import { slotOf } from '../../core/ring/partitioner.ts';
-import type { NodeApi } from '../node-api.ts';
 import { withPages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../base/replica-limits.ts';
 import type { CountRequest, OpenGroup } from '../requests/api/request-outcomes.ts';
+import type { ClockApi } from '../requests/api/client-api.ts';
 
-export interface GroupCounterOptions extends Pick<NodeApi, 'wallNow'> {
+export interface GroupCounterOptions extends Pick<ClockApi, 'wallNow'> {
   readonly yieldToEventLoop: () => Promise<void>;
 }
 

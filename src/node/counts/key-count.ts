@@ -28,14 +28,14 @@ import { readsAsDeleted } from '../../core/record/record.ts';
 import { slotCount, type Partitioner } from '../../core/ring/partitioner.ts';
 import type { PlacementTable } from '../../core/ring/placement.ts';
 import { allTokens, type TokenRange } from '../../core/ring/token.ts';
-import type { NodeApi } from '../node-api.ts';
 import { findDropCause } from '../requests/admission/departed-clients.ts';
 import { clientGoneRefusal } from '../requests/api/write-validation.ts';
 import type { CountOutcome, CountRequest, ScanPosition } from '../requests/api/request-outcomes.ts';
 import type { RangeCountOutcome, RangeCountRequest } from '../coordinator/coordinate-count.ts';
 import { GroupCounter, isInSlots, type GroupCounterOptions } from './group-count.ts';
+import type { KeyValueApi } from '../requests/api/client-api.ts';
 
-export interface ScanCountOptions extends GroupCounterOptions, Pick<NodeApi, 'scan'> {}
+export interface ScanCountOptions extends GroupCounterOptions, Pick<KeyValueApi, 'scan'> {}
 
 export interface KeyCountOptions extends ScanCountOptions {
   readonly groupKeys: GroupKeys;

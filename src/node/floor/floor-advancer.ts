@@ -41,11 +41,12 @@ import type { NodeContext } from '../quorum/node-context.ts';
 import type { Counters } from '../base/counters.ts';
 import type { PartitionAuthority } from '../replica/partition-authority.ts';
 import { adoptFloors, listFloorsToShare } from '../repair/floor-adoption.ts';
-import type { FloorStatus } from '../node-api.ts';
+import type { FloorStatus } from './floor-status.ts';
 import { ownedPartitions } from '../../core/ring/owned-partitions.ts';
 import { callUntilAborted, type CallResult } from '../peers/rpc/remote-calls.ts';
 import type { MerkleResponder } from '../repair/merkle-responder.ts';
-import type { ActiveRegion, RegionPeers } from '../regions/region-peers.ts';
+import type { RegionPeers } from '../regions/region-peers.ts';
+import type { ActiveRegion } from '../peers/remote-regions.ts';
 import type { ClosedTimestamp } from '../replica/closed-timestamp.ts';
 
 export interface FloorAdvancerOptions {

@@ -25,7 +25,7 @@ import { createDelete, createRead } from '../requests/api/client-request.ts';
 import type { ReadOutcome, WriteOutcome } from '../requests/api/request-outcomes.ts';
 import { withPages } from '../pages/tree-pages.ts';
 import { GroupedKeys } from './grouped-keys.ts';
-import type { RecordRequests } from './key-migration.ts';
+import type { RecordRequests } from '../transactions/record-requests.ts';
 
 /** Sends a request as soon as a node takes requests, and repeats it until the node has executed it. */
 async function askAtLast<Outcome extends { readonly kind: string }>(

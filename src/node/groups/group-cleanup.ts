@@ -16,7 +16,7 @@ import { replicaLimits } from '../base/replica-limits.ts';
 import { toMultiKeyRequest, type Mutation, type UpdateOutcome } from '../requests/api/update-request.ts';
 import type { KeyEntry, ScanPosition } from '../requests/api/request-outcomes.ts';
 import { GroupTree } from './group-tree.ts';
-import type { RecordRequests } from './key-migration.ts';
+import type { RecordRequests } from '../transactions/record-requests.ts';
 
 export interface GroupCleanupOptions {
   readonly records: Pick<RecordRequests, 'scan' | 'updateRecords'>;

@@ -23,15 +23,19 @@ import { readsAsDeleted } from '../../core/record/record.ts';
 import { isUnfounded, type ClusterRecord } from '../../core/cluster/cluster-record.ts';
 import { allTokens } from '../../core/ring/token.ts';
 import type { Observer } from '../../ports/observer.ts';
-import type { MembersApi, NodeApi } from '../node-api.ts';
 import type { KeyEntry, ScanPosition } from '../requests/api/request-outcomes.ts';
 import { replicaLimits } from '../base/replica-limits.ts';
 import type { KeyMigration } from './key-migration.ts';
+import type { RecordRequests } from '../transactions/record-requests.ts';
 
 export interface GroupMigrationOptions {
-  readonly records: Pick<NodeApi, 'scan' | 'wallNow'>;
+  readonly records: Pick<RecordRequests, 'scan' | 'wallNow'>;
   readonly keys: GroupKeys;
-  readonly members: Pick<MembersApi, 'record' | 'set'>;
+  /** See `MembersApi`. */
+  readonly members: {
+    readonly record: ClusterRecord;
+    set(settings: SharedSettings, expected?: Pick<ClusterRecord, 'settings'>): Promise<unknown>;
+  };
   /** The group names that are configured in the nodes file. */
   readonly configuredGroups: readonly string[];
   readonly keyMigration: Pick<KeyMigration, 'migrate'>;

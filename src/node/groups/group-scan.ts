@@ -35,7 +35,7 @@ import type {
 import { pagesUnavailableRefusal, withPages, type TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../base/replica-limits.ts';
 import { GroupTree, type ListedKey } from './group-tree.ts';
-import type { RecordRequests } from './key-migration.ts';
+import type { RecordRequests } from '../transactions/record-requests.ts';
 
 /** The result of reading a group: its keys, or the reason why the read failed. */
 export type GroupRead =

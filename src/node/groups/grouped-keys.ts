@@ -18,7 +18,7 @@ import { keyBytes, type KeyBytes } from '../../core/record/key-bytes.ts';
 import { isLedgerKey } from '../../core/transactions/ledger.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
 import { majorityRead } from '../quorum/quorum-sizes.ts';
-import type { NodeApi, SnapshotOutcome } from '../node-api.ts';
+import type { SnapshotOutcome, KeyValueApi, UpdateApi } from '../requests/api/client-api.ts';
 import type { WriteListener } from '../pubsub/key-notifications.ts';
 import type {
   BranchOptions,
@@ -51,7 +51,8 @@ import {
   type GroupContext,
   type KeyResult,
 } from './key-mapping.ts';
-import { zeroWriteTimes, KeyMigration, extractValue, type RecordRequests } from './key-migration.ts';
+import { zeroWriteTimes, KeyMigration } from './key-migration.ts';
+import { extractValue, type RecordRequests } from '../transactions/record-requests.ts';
 import { SharedReads } from '../transactions/shared-reads.ts';
 import { readSnapshot } from '../transactions/snapshot-read.ts';
 import type { LocalKnowledge } from '../transactions/atomic-collect.ts';
@@ -75,7 +76,7 @@ export interface GroupedKeysOptions {
 /** Returned by a change function to request a retry, because a key may not be stored where the request assumed. */
 const retrySignal = Symbol('again');
 
-export class GroupedKeys implements Pick<NodeApi, 'updateKeys' | 'watch' | 'scan'> {
+export class GroupedKeys implements Pick<UpdateApi, 'updateKeys'>, Pick<KeyValueApi, 'watch' | 'scan'> {
   readonly requests: ClientRequests;
   /** Migrates the keys that were written before their group was configured. */
   readonly keyMigration: KeyMigration;
@@ -169,7 +170,7 @@ export class GroupedKeys implements Pick<NodeApi, 'updateKeys' | 'watch' | 'scan
    * Watches a key. A grouped key is watched through its group's record, so a notification may be about another key in the group. The
    * watcher must therefore reread its own key.
    */
-  watch(...[key, knownVersion, onChange]: Parameters<NodeApi['watch']>): () => void {
+  watch(...[key, knownVersion, onChange]: Parameters<KeyValueApi['watch']>): () => void {
     const groupKey = this.groupOf(keyBytes(key));
     return groupKey === undefined
       ? this.#recordRequests.watch(key, knownVersion, onChange)
@@ -310,11 +311,11 @@ export class GroupedKeys implements Pick<NodeApi, 'updateKeys' | 'watch' | 'scan
   /**
    * Reads a consistent snapshot of several keys. If the request omits `keys`, it can read only keys that are in the same record as `key`.
    */
-  readSnapshot(request: Parameters<NodeApi['readSnapshot']>[0]): Promise<SnapshotOutcome> {
+  readSnapshot(request: Parameters<UpdateApi['readSnapshot']>[0]): Promise<SnapshotOutcome> {
     return this.#readKeys(request);
   }
 
-  async #readKeys(request: Parameters<NodeApi['readSnapshot']>[0]): ReturnType<typeof readSnapshot> {
+  async #readKeys(request: Parameters<UpdateApi['readSnapshot']>[0]): ReturnType<typeof readSnapshot> {
     const { key, keys: otherKeys, ...options } = request;
     const records = new RequestRecords(this.#groupContext, key, otherKeys === undefined ? 'one' : 'any');
     if (records.groupKey !== undefined && this.#groupKeys.isAwaitingGroups)

@@ -6,7 +6,6 @@
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import { MissingPagesError } from '../../core/btree/missing-pages.ts';
 import { copyKey, keyBytes, keyView, keyToString, type KeyBytes } from '../../core/record/key-bytes.ts';
-import type { NodeApi } from '../node-api.ts';
 import {
   DelegatingPageLoader,
   pagesUnavailableRefusal,
@@ -24,13 +23,14 @@ import type { CurrentValue } from '../requests/api/update-request.ts';
 import { toRefusal } from '../requests/api/write-validation.ts';
 import type { GroupWrites } from './group-writes.ts';
 import type { KeySnapshot, readSnapshot } from '../transactions/snapshot-read.ts';
+import type { UpdateApi } from '../requests/api/client-api.ts';
 
 export interface GroupedRequestsOptions {
   readonly nextLayer: () => ClientRequests;
   readonly keys: Pick<GroupKeys, 'hasGroups'>;
   readonly writes: GroupWrites;
   readonly groupOf: (key: KeyBytes) => Uint8Array | undefined;
-  readonly readKeys: (request: Parameters<NodeApi['readSnapshot']>[0]) => ReturnType<typeof readSnapshot>;
+  readonly readKeys: (request: Parameters<UpdateApi['readSnapshot']>[0]) => ReturnType<typeof readSnapshot>;
 }
 
 interface GroupBatch<Request> {

@@ -20,6 +20,7 @@ import {
   type UpdateInput,
 } from '../requests/api/update-request.ts';
 import { validateMutation, validateWrittenBytes, type Refusal } from '../requests/api/write-validation.ts';
+import type { KeyMapping } from '../transactions/snapshot-read.ts';
 import type { GroupTree } from './group-tree.ts';
 import { UnmigratedKeys, type KeyMigration } from './key-migration.ts';
 
@@ -60,7 +61,7 @@ interface GroupAccess {
 }
 
 /** Tracks the records that one request accesses. */
-export class RequestRecords {
+export class RequestRecords implements KeyMapping {
   readonly groupContext: GroupContext;
   /** The first key of the request. `groupKey` and `recordKey` refer to this key. */
   readonly key: Uint8Array;
@@ -88,6 +89,10 @@ export class RequestRecords {
   /** Whether the first key has joined a group since the request started. The request must then restart. */
   get isOutdated(): boolean {
     return this.groupKey === undefined && this.groupContext.groupOf(this.key) !== undefined;
+  }
+
+  openKeys(getRecordValue: UpdateInput, time: TimeBounds): UpdateInput {
+    return new KeyView(this, getRecordValue, time).values;
   }
 
   /** Whether some accessed keys may still be stored outside their groups. If so, the request must call `migrate` and run again. */

@@ -14,7 +14,7 @@ import type {
   UpdateInput,
 } from '../requests/api/update-request.ts';
 import { GroupTree } from './group-tree.ts';
-import type { RecordRequests } from './key-migration.ts';
+import type { RecordRequests } from '../transactions/record-requests.ts';
 import { KeyMigration } from './key-migration.ts';
 
 const group = Buffer.from('{shop}');

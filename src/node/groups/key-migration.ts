@@ -26,12 +26,9 @@ import { originalWriteTime } from '../../core/record/imported-dot.ts';
 import { getWriteTimes } from '../../core/record/history.ts';
 import { copyKey, keyBytes, keyView, keyToString } from '../../core/record/key-bytes.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
-import { toCurrentValue } from '../consensus/key-state.ts';
 import type { ReadOutcome } from '../requests/api/request-outcomes.ts';
-import type { Coordinator } from '../coordinator/coordinator.ts';
-import type { FrontendNodeApi, NodeApi } from '../node-api.ts';
 import { replicaLimits } from '../base/replica-limits.ts';
-import { pagesUnavailableRefusal, withPages, type TreePages } from '../pages/tree-pages.ts';
+import { pagesUnavailableRefusal, withPages } from '../pages/tree-pages.ts';
 import {
   toMultiKeyRequest,
   type Mutation,
@@ -41,17 +38,10 @@ import {
   type KeyMutation,
   type UpdateInput,
 } from '../requests/api/update-request.ts';
-import type { ClientRequests, KeyRequest } from '../requests/api/client-request.ts';
+import type { KeyRequest } from '../requests/api/client-request.ts';
 import type { Refusal } from '../requests/api/write-validation.ts';
 import type { MutationContext, GroupTree, MigrationState } from './group-tree.ts';
-
-/** Requests on whole records, below the layer that implements key groups. */
-export interface RecordRequests extends Pick<NodeApi, 'scan' | 'watch' | 'wallNow'> {
-  readonly requests: ClientRequests;
-  readonly updateRecords: FrontendNodeApi['updateKeys'];
-  readonly runWideRead: Coordinator['runWideRead'];
-  readonly pagesOf: (record: StoredRecord | undefined) => TreePages | undefined;
-}
+import { type RecordRequests, extractValue } from '../transactions/record-requests.ts';
 
 export interface KeyMigrationOptions {
   readonly records: RecordRequests;
@@ -300,18 +290,6 @@ export class UnmigratedKeys {
     this.#pendingKeys.clear();
     return problems.find((problem) => problem !== undefined);
   }
-}
-
-/** The value that a read found. If the key still has siblings from an earlier configuration, returns the newest. */
-export function extractValue(
-  read: Exclude<ReadOutcome, { readonly kind: 'unavailable' }>,
-  nowMs: number,
-  pages: TreePages | undefined,
-): CurrentValue | undefined {
-  const current = toCurrentValue(read.record, nowMs, pages);
-  if (current === undefined || read.kind !== 'found' || pages !== undefined) return current;
-  const { value, contentType, expiresAtMs } = read.version;
-  return { ...current, value, contentType, expiresAtMs };
 }
 
 /**

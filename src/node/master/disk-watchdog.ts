@@ -16,6 +16,7 @@ import type { Observer } from '../../ports/observer.ts';
 import type { DiskState } from '../../protocol/messages.ts';
 import type { StoreStatus } from '../../storage/store.ts';
 import type { NodeIdentity } from '../peers/identity/node-identity.ts';
+import { stalledDiskRefusal } from '../requests/api/write-validation.ts';
 
 /** The pause before the next probe. With the heartbeat that notices the last save, that makes one probe a second. */
 const probeAfterMs = 500;
@@ -28,12 +29,6 @@ const hungAfterMs = 2_500;
 const recoveryMs = 5_000;
 /** The longest timeout of a request. From then on nothing waits for the disk, so that a stall of hours takes no more memory. */
 const waitMsMax = 60_000;
-
-/** The refusal of a write that has got no timestamp, and so was sent to no replica. */
-export const stalledDiskRefusal = {
-  code: 'NOT_READY',
-  message: 'the disk of this node does not respond, so the write was not executed; use another node',
-} as const;
 
 interface DiskWatchdogOptions {
   readonly identity: Pick<NodeIdentity, 'saveProgress' | 'saveUnchanged'>;

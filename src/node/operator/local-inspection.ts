@@ -8,7 +8,7 @@ import type { Checksum } from '../../core/bytes/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import type { ScanCursor, Store } from '../../storage/store.ts';
-import type { InspectionRecord, LocalInspection } from '../node-api.ts';
+import type { InspectionRecord, LocalInspection } from './operator-api.ts';
 import type { KeyEntry } from '../requests/api/request-outcomes.ts';
 import type { Replica } from '../replica/replica.ts';
 

@@ -32,7 +32,7 @@ import {
   type QuorumReports,
 } from '../../core/cluster/replication-factor.ts';
 import type { NodeStatus } from '../../protocol/messages.ts';
-import type { MembersApi, MemberStatus, RemovedMember } from '../node-api.ts';
+import type { MembersApi, MemberStatus, RemovedMember } from './members-api.ts';
 import type { HintGuard } from '../regions/failover-hints.ts';
 import { RegionsService, type RegionsServiceOptions } from './regions-service.ts';
 import type { Membership } from '../members/membership.ts';

@@ -10,7 +10,7 @@ import type { RepairReport } from '../repair/anti-entropy-status.ts';
 import type { MasterApi } from '../master/master-tracker.ts';
 import type { NodeContext } from '../quorum/node-context.ts';
 import type { KeyTrace, KeyTracer } from './key-trace.ts';
-import type { OperatorApi, PastRequest } from '../node-api.ts';
+import type { OperatorApi, PastRequest } from './operator-api.ts';
 import { SafeToStopCheck, type SafeToStopOptions, type SafeToStopStatus } from './safe-to-stop.ts';
 import type { DirectCommits } from '../transactions/direct/direct-commits.ts';
 import { repair } from '../repair/manual-repair.ts';

@@ -7,7 +7,7 @@ import { currentReplicas, type PlacementTable } from '../../core/ring/placement.
 import { partitionOf, formatToken, type Token } from '../../core/ring/token.ts';
 import type { NodeStatus } from '../../protocol/messages.ts';
 import type { Store, StoreStatus } from '../../storage/store.ts';
-import type { Health, HintStatus, KeyPlacement, PeerStatus, RingStatus } from '../node-api.ts';
+import type { Health, HintStatus, KeyPlacement, PeerStatus, RingStatus } from './status-api.ts';
 import type { PeerHealth } from '../peers/liveness/peer-health.ts';
 import type { PeerSuspicion } from '../peers/liveness/peer-suspicion.ts';
 import type { Counters } from '../base/counters.ts';

@@ -39,7 +39,7 @@ import { isRaisingN } from '../../core/cluster/replication-factor.ts';
 import type { NodeStatus } from '../../protocol/messages.ts';
 import type { ScanCursor } from '../../storage/store.ts';
 import type { Membership } from '../members/membership.ts';
-import type { MembersApi } from '../node-api.ts';
+import type { MembersApi } from './members-api.ts';
 import type { ScanOutcome, ScanPosition } from '../requests/api/request-outcomes.ts';
 import { computeTimestampBound, type HintGuard } from '../regions/failover-hints.ts';
 import type { HomeApi } from '../regions/home-forwarder.ts';

@@ -31,7 +31,8 @@ import type { RegionReceiver } from './region-receiver.ts';
 import { ComparedTimes } from './compared-times.ts';
 import { HomeSyncProgress } from './home-sync-progress.ts';
 import { regionLimits } from '../base/region-limits.ts';
-import type { ActiveRegion, RegionPeers } from './region-peers.ts';
+import type { RegionPeers } from './region-peers.ts';
+import type { ActiveRegion } from '../peers/remote-regions.ts';
 
 export interface RegionAntiEntropyOptions {
   readonly nodeContext: NodeContext;

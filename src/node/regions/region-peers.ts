@@ -21,7 +21,6 @@ import {
 } from '../../core/cluster/cluster-record.ts';
 import { serializeClusterRecord } from '../../core/cluster/cluster-record-json.ts';
 import { getReplicaSet, type PlacementTable } from '../../core/ring/placement.ts';
-import type { ReplicaSet } from '../../core/ring/quorum.ts';
 import { partitionOf } from '../../core/ring/token.ts';
 import {
   regionConfigChecksum,
@@ -51,6 +50,7 @@ import { HomeForwarder, type HomeForwarderOptions } from './home-forwarder.ts';
 import { combineLag } from './region-lag.ts';
 import { regionLimits } from '../base/region-limits.ts';
 import type { RegionStatus } from './regions-api.ts';
+import type { ActiveRegion, RemoteRegions } from '../peers/remote-regions.ts';
 
 /** The requests that replicas serve for other regions. The puts are handled like hinted handoff. */
 export type RegionRequest = RequestWith<'any-region' | 'same-epoch'>;
@@ -74,17 +74,6 @@ export interface RegionPeersOptions extends HomeForwarderOptions {
   readonly onSuspects: (peers: readonly NodeId[]) => void;
 }
 
-/** A region with which replication is currently active. */
-export interface ActiveRegion {
-  readonly name: string;
-  /** All nodes that may write records in that region: its current and removed members. */
-  readonly nodes: readonly NodeId[];
-  readonly replicasOf: (partition: number) => readonly NodeId[];
-  /** The same replicas, split into the owners before and after a membership change in that region. */
-  readonly replicaSetOf: (partition: number) => ReplicaSet;
-  readonly rpc: RemoteCalls;
-}
-
 interface RegionState {
   readonly region: RemoteRegion;
   record?: ClusterRecord;
@@ -99,7 +88,7 @@ interface RegionState {
   removedInVersion?: number;
 }
 
-export class RegionPeers {
+export class RegionPeers implements RemoteRegions {
   readonly #options: RegionPeersOptions;
   readonly #startedAtMs: number;
   /** Forwards client requests to a key's home region, and serves the requests that other regions forward. */
@@ -210,7 +199,6 @@ export class RegionPeers {
     return this.#regionStates.flatMap(({ activeRegion }) => activeRegion ?? []);
   }
 
-  /** The cluster records of the other regions. A record is omitted if it does not list this node's region. */
   get clusterRecords(): readonly ClusterRecord[] {
     return this.#regionStates.flatMap(({ record }) =>
       record !== undefined && this.#isListedIn(record) ? record : [],

@@ -11,7 +11,7 @@ import { jointReplicaSet } from '../../core/ring/quorum.ts';
 import type { NodeContext } from '../quorum/node-context.ts';
 import type { CallResult } from '../peers/rpc/remote-calls.ts';
 import { regionLimits } from '../base/region-limits.ts';
-import type { ActiveRegion } from './region-peers.ts';
+import type { ActiveRegion } from '../peers/remote-regions.ts';
 import { RegionSender } from './region-sender.ts';
 
 const u1 = 'u1' as NodeId;

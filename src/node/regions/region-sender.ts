@@ -17,7 +17,8 @@ import { replicaLimits } from '../base/replica-limits.ts';
 import { readOnce, type ClientRequests } from '../requests/api/client-request.ts';
 import type { Refusal } from '../requests/api/write-validation.ts';
 import { regionLimits } from '../base/region-limits.ts';
-import type { ActiveRegion, RegionPeers } from './region-peers.ts';
+import type { RegionPeers } from './region-peers.ts';
+import type { ActiveRegion } from '../peers/remote-regions.ts';
 
 interface QueuedRecord {
   readonly record: StoredRecord;

@@ -10,9 +10,9 @@ import type { Observer } from '../../ports/observer.ts';
 import type { PeerIdentity } from '../../ports/transport.ts';
 import type { AntiEntropyRequest } from '../../protocol/anti-entropy-messages.ts';
 import type { Ping, Reply } from '../../protocol/messages.ts';
+import type { KeyTraceReply } from '../../protocol/key-trace-messages.ts';
 import type { Store } from '../../storage/store.ts';
 import type { AntiEntropy } from './anti-entropy.ts';
-import type { KeyTracer } from '../operator/key-trace.ts';
 import type { TransferResponder } from './transfer-responder.ts';
 
 /** Called with the number of entries in a peer's log. `peer` identifies the incarnation that reported the number. */
@@ -21,7 +21,7 @@ export type OnPeerLogLength = (peer: PeerIdentity, logEntries: number) => void;
 export interface AntiEntropyRequestsOptions {
   readonly antiEntropy: AntiEntropy;
   readonly responder: Pick<TransferResponder, 'handle'>;
-  readonly tracer: Pick<KeyTracer, 'traceLocally'>;
+  readonly tracer: { traceLocally(key: Uint8Array): Promise<KeyTraceReply> };
   readonly store: Pick<Store, 'status'>;
   readonly observer: Observer;
   readonly onPeerLog: OnPeerLogLength;

@@ -16,11 +16,11 @@ import { partitionOf } from '../../core/ring/token.ts';
 import { callUntilAborted } from '../peers/rpc/remote-calls.ts';
 import type { NodeContext } from '../quorum/node-context.ts';
 import { canDeleteCopy } from '../repair/hand-over.ts';
-import type { RegionPeers } from '../regions/region-peers.ts';
+import type { RemoteRegions } from '../peers/remote-regions.ts';
 
 export interface HomeOfferOptions {
   readonly nodeContext: NodeContext;
-  readonly regions: Pick<RegionPeers, 'activeRegions' | 'clusterRecords' | 'isUp'>;
+  readonly regions: RemoteRegions;
   readonly signal: AbortSignal;
 }
 

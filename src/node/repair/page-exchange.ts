@@ -17,10 +17,10 @@ import type { PageStore } from '../../storage/pages/page-store.ts';
 import type { NodeContext } from '../quorum/node-context.ts';
 import { LargeFetchLimiter } from '../requests/admission/large-fetch-limiter.ts';
 import { hedge } from '../quorum/hedged-calls.ts';
-import type { RegionPeers } from '../regions/region-peers.ts';
 import { PageCache } from '../pages/page-cache.ts';
 import { RetainedTrees } from '../pages/retained-trees.ts';
 import { openTreePages, type PageSources, type TreePages } from '../pages/tree-pages.ts';
+import type { RemoteRegions } from '../peers/remote-regions.ts';
 
 /** The maximum total size of the pages in one reply. Only unusually large pages reach this limit. */
 const replyBytesMax = 1024 * 1024;
@@ -33,7 +33,7 @@ export interface PageExchangeOptions extends Pick<
   /** Former members. One of them may come back online with pages that no other node has. */
   readonly removed: readonly NodeId[];
   /** The peers in other regions. A region that replicates a record to this region also has that record's pages. */
-  readonly remoteRegions?: Pick<RegionPeers, 'activeRegions' | 'isUp'> | undefined;
+  readonly remoteRegions?: Pick<RemoteRegions, 'activeRegions' | 'isUp'> | undefined;
 }
 
 /** A node that may have the missing pages, and the RPC client for it. */

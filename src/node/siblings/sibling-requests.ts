@@ -28,11 +28,11 @@ import type { SiblingKeys } from '../../core/siblings/sibling-keys.ts';
 import { joinedActor, readSiblings } from '../../core/siblings/sibling-record.ts';
 import { formatSize } from '../../core/text/format-size.ts';
 import { storageLimits } from '../../storage/storage-limits.ts';
-import type { NodeApi } from '../node-api.ts';
 import type { WriteOutcome } from '../requests/api/request-outcomes.ts';
 import { createWrite } from '../requests/api/client-request.ts';
 import { LastWrites } from './last-writes.ts';
 import type { SiblingsApi, SiblingsOutcome, SiblingWriteOutcome } from '../requests/api/siblings-api.ts';
+import type { KeyValueApi, ClockApi } from '../requests/api/client-api.ts';
 
 type SiblingWrite = Parameters<SiblingsApi['write']>[0];
 
@@ -41,7 +41,7 @@ const placeholderDot = { wallMs: 0, counter: 0, actor: '' };
 
 export class SiblingRequests implements SiblingsApi {
   readonly keys: SiblingKeys;
-  readonly #node: Pick<NodeApi, 'partitioner' | 'get' | 'requests' | 'wallNow'>;
+  readonly #node: Pick<KeyValueApi & ClockApi, 'partitioner' | 'get' | 'requests' | 'wallNow'>;
   readonly #checksum: Checksum;
   readonly #valueBytesMax: number;
   readonly #lastWrites = new LastWrites();
@@ -51,7 +51,7 @@ export class SiblingRequests implements SiblingsApi {
   #lwwGeneration = 0;
 
   constructor(options: {
-    readonly node: Pick<NodeApi, 'partitioner' | 'get' | 'requests' | 'wallNow'>;
+    readonly node: Pick<KeyValueApi & ClockApi, 'partitioner' | 'get' | 'requests' | 'wallNow'>;
     readonly keys: SiblingKeys;
     readonly valueBytesMax: number;
     readonly checksum: Checksum;

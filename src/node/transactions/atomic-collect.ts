@@ -19,7 +19,7 @@ import { hasSameValueAs } from '../../core/record/history.ts';
 import { replicaLimits } from '../base/replica-limits.ts';
 import type { ReadOutcome, RequestOptions } from '../requests/api/request-outcomes.ts';
 import type { CurrentValue } from '../requests/api/update-request.ts';
-import type { RecordRequests } from '../groups/key-migration.ts';
+import type { RecordRequests } from './record-requests.ts';
 import { ReadAtomicCut } from './read-atomic-cut.ts';
 
 export type UnavailableOutcome = Extract<ReadOutcome, { readonly kind: 'unavailable' }>;

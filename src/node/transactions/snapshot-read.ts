@@ -5,20 +5,20 @@
 
 import { copyKey, keyBytes, keyToString } from '../../core/record/key-bytes.ts';
 import type { Dot } from '../../core/record/dot.ts';
-import { exactTime } from '../../core/clock/time-bounds.ts';
-import type { SnapshotOutcome } from '../node-api.ts';
+import { exactTime, type TimeBounds } from '../../core/clock/time-bounds.ts';
+import type { SnapshotOutcome } from '../requests/api/client-api.ts';
 import { DelegatingPageLoader, TreePages } from '../pages/tree-pages.ts';
 import { replicaLimits } from '../base/replica-limits.ts';
 import { newestVersionOf } from '../requests/api/request-outcomes.ts';
 import type { KeyValues, CurrentValue } from '../requests/api/update-request.ts';
+import type { Refusal } from '../requests/api/write-validation.ts';
 import {
   collectAtomically,
   type CollectedRecord,
   type CollectOptions,
   type UnavailableOutcome,
 } from './atomic-collect.ts';
-import { KeyView, type RequestRecords } from '../groups/key-mapping.ts';
-import { extractValue, type RecordRequests } from '../groups/key-migration.ts';
+import { extractValue, type RecordRequests } from './record-requests.ts';
 
 export type KeySnapshot = Extract<SnapshotOutcome, { readonly kind: 'read' }> & {
   /** Returns the B+tree pages of a large collection. The collection must be stored in the first record that was read. */
@@ -26,6 +26,15 @@ export type KeySnapshot = Extract<SnapshotOutcome, { readonly kind: 'read' }> & 
   /** Returns the version of the first record that was read, even if that is a tombstone. */
   readonly recordDot: () => Dot | undefined;
 };
+
+/** Maps the keys of a request to the records that store them (groups/key-mapping.ts). */
+export interface KeyMapping {
+  /** Returns the values of keys, given those of whole records. */
+  openKeys(getRecordValue: KeyValues, time: TimeBounds): KeyValues;
+  /** Whether some accessed keys must move to other records first. If so, the request must call `migrate` and run again. */
+  readonly needsMigration: boolean;
+  migrate(): Promise<Refusal | undefined>;
+}
 
 export interface SnapshotReadOptions extends CollectOptions {
   readonly records: CollectOptions['records'] & Pick<RecordRequests, 'pagesOf'>;
@@ -42,7 +51,7 @@ const tooManyKeysOutcome: UnavailableOutcome = {
 };
 
 export async function readSnapshot(
-  request: RequestRecords,
+  request: KeyMapping,
   options: SnapshotReadOptions,
 ): Promise<KeySnapshot | UnavailableOutcome> {
   const { records, knownRecordKeys } = options;
@@ -69,7 +78,7 @@ export async function readSnapshot(
       const name = keyToString(keyBytes(recordKey));
       return valuesByName.has(name) ? valuesByName.get(name) : addRecord(recordKey);
     };
-    const { values } = new KeyView(request, getRecordValue, exactTime(nowMs));
+    const values = request.openKeys(getRecordValue, exactTime(nowMs));
     return { values, trees, firstRead: reads[0], pages: DelegatingPageLoader.all(trees.flat()) };
   };
   let view = createView(firstReads);

@@ -32,10 +32,9 @@ import { KeyLeases } from '../consensus/key-leases.ts';
 import type { PrepareResult, PaxosPhases, AcceptRequest } from '../consensus/paxos-phases.ts';
 import { type UpdateContext, PendingUpdate, type UpdateOptions } from '../consensus/pending-update.ts';
 import type { RoundDependencies } from './round.ts';
-import type { RoundOptions } from '../consensus/round-types.ts';
 import { BatchRounds } from './batch-rounds.ts';
 import { LeaseKeeper } from '../replica/lease-keeper.ts';
-import type { DirectRequest } from '../node-api.ts';
+import type { DirectRequest } from '../requests/api/client-api.ts';
 
 const key = new TextEncoder().encode('hits');
 const replicaIds = ['n1', 'n2', 'n3'] as NodeId[];
@@ -127,8 +126,8 @@ class ScriptedReplicas {
       actor: 'n1.a',
       ledgers: {} as TransactionLedgers,
       directCommits: { hasGrants: false, canCommit: () => false, commit: () => Promise.resolve('unsent') },
-      deferredIntents: { onChosen: () => undefined } as unknown as RoundOptions['deferredIntents'],
-      ledgerPool: {} as RoundOptions['ledgerPool'],
+      deferredIntents: { onChosen: () => undefined } as unknown as RoundDependencies['deferredIntents'],
+      ledgerPool: {} as RoundDependencies['ledgerPool'],
       leases: new KeyLeases(
         () => nodeContext,
         () => holders,

@@ -28,6 +28,9 @@ import { replicaLimits } from '../base/replica-limits.ts';
 import { createClockAheadRefusal, siblingsRefusal, toRefusal } from '../requests/api/write-validation.ts';
 import { commitTransaction, countCommitted, endUncommitted } from '../transactions/commit.ts';
 import type { DirectCommits } from '../transactions/direct/direct-commits.ts';
+import type { TransactionLedgers } from '../transactions/transaction-ledgers.ts';
+import type { LedgerPool } from '../transactions/ledger-pool.ts';
+import type { DeferredIntents } from '../transactions/deferred-intents.ts';
 import { validateKeyCount } from '../requests/api/transaction-limits.ts';
 import { confirmNoOp } from './confirm-no-op.ts';
 import {
@@ -60,6 +63,9 @@ import type { Ballot, RoundOptions, RoundResult } from '../consensus/round-types
 import { isOwnNode, refuseIfUpdatedElsewhere, yields } from './yielding-updates.ts';
 
 export interface RoundDependencies extends RoundOptions {
+  readonly ledgers: TransactionLedgers;
+  readonly ledgerPool: LedgerPool;
+  readonly deferredIntents: DeferredIntents;
   readonly directCommits: Pick<DirectCommits, 'hasGrants' | 'canCommit' | 'commit'>;
 }
 

@@ -10,7 +10,7 @@ import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { appendAll } from '../../core/append.ts';
 import { compareTokens, type Token } from '../../core/ring/token.ts';
 import { scanPositionOf } from '../../node/groups/group-scan.ts';
-import type { KeyValueApi } from '../../node/node-api.ts';
+import type { KeyValueApi } from '../../node/requests/api/client-api.ts';
 import type {
   KeyEntry,
   ScanOutcome,

@@ -13,7 +13,7 @@
 
 import { limits } from '../../core/limits.ts';
 import type { Partitioner } from '../../core/ring/partitioner.ts';
-import type { KeyValueApi } from '../../node/node-api.ts';
+import type { KeyValueApi } from '../../node/requests/api/client-api.ts';
 import {
   createRead,
   type KeyRequest,

@@ -11,7 +11,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { yieldToEventLoop } from '../../ports/clock.ts';
 import type { EventLoop } from './event-loop.ts';
-import type { AdmissionApi } from '../../node/node-api.ts';
+import type { AdmissionApi } from '../../node/requests/api/client-api.ts';
 import { acceptChannel } from './listen-backlog.ts';
 
 /** How long to wait before draining the backlog. If the whole machine was paused, the kernel must first deliver delayed packets. */

@@ -18,7 +18,7 @@ import {
   withSettings,
   type ClusterRecord,
 } from '../../../src/core/cluster/cluster-record.ts';
-import type { MembersApi } from '../../../src/node/node-api.ts';
+import type { MembersApi } from '../../../src/node/operator/members-api.ts';
 import { listRegionNodes } from '../../../src/node/regions/region-peers.ts';
 
 const noHome = (): never => assert.fail('there is no other region');

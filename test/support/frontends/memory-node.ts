@@ -23,20 +23,21 @@ import {
   type VersionFingerprint,
 } from '../../../src/core/record/record.ts';
 import type { AdmissionStatus } from '../../../src/node/requests/admission/admission-gate.ts';
+import type { NodeApi } from '../../../src/node/node-api.ts';
+import type {
+  InspectionRecord,
+  LocalInspection,
+  OperatorApi,
+} from '../../../src/node/operator/operator-api.ts';
 import type {
   Health,
-  FloorStatus,
   HintStatus,
-  InspectionRecord,
   KeyPlacement,
-  LocalInspection,
-  NodeApi,
-  OperatorApi,
   PeerStatus,
-  SnapshotOutcome,
   RingStatus,
-  DirectRequest,
-} from '../../../src/node/node-api.ts';
+} from '../../../src/node/operator/status-api.ts';
+import type { FloorStatus } from '../../../src/node/floor/floor-status.ts';
+import type { SnapshotOutcome, DirectRequest } from '../../../src/node/requests/api/client-api.ts';
 import type { Readiness } from '../../../src/node/operator/readiness.ts';
 import type {
   KeyEntry,

@@ -1,7 +1,8 @@
 /** The operator API of `MemoryNode`, with canned replies. Long-running jobs block until `node.work` resolves. */
 
 import type { NodeId } from '../../../src/core/config.ts';
-import type { NodeApi, OperatorApi } from '../../../src/node/node-api.ts';
+import type { NodeApi } from '../../../src/node/node-api.ts';
+import type { OperatorApi } from '../../../src/node/operator/operator-api.ts';
 import type { ScrubReport } from '../../../src/storage/store.ts';
 
 const scrubbed: ScrubReport = { records: 12, bytes: 3_400, corrupt: 1, sumMismatches: 0 };

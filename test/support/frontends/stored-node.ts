@@ -10,7 +10,7 @@ import { readManifest, type BackupManifest } from '../../../src/tools/backup/bac
 import { takeBackup } from '../../../src/tools/backup/take-backup.ts';
 import { FileDisk } from '../../../src/platform/disk/file-disk.ts';
 import { BackupSnapshots } from '../../../src/platform/disk/backup-snapshots.ts';
-import type { Health } from '../../../src/node/node-api.ts';
+import type { Health } from '../../../src/node/operator/status-api.ts';
 import type { CoordinatedBackup } from '../../../src/node/replica/write-pause.ts';
 import type { Store } from '../../../src/storage/store.ts';
 import { openTestStore } from '../storage/log-store-harness.ts';

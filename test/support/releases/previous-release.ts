@@ -17,7 +17,7 @@ import type { OtherRelease } from '../../../src/sim/other-release.ts';
 import { missing, systemOnly } from '../skips.ts';
 import { installCached, npm } from './install-cache.ts';
 import type { Release } from './release-list.ts';
-import type { AdmissionApi } from '../../../src/node/node-api.ts';
+import type { AdmissionApi } from '../../../src/node/requests/api/client-api.ts';
 import renamed from './renamed-members.json' with { type: 'json' };
 
 const repository = path.join(import.meta.dirname, '../../..');

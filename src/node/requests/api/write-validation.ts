@@ -94,6 +94,12 @@ export const stalledNodeRefusal: Refusal = {
   message: 'the write timed out while this node was stalled; nothing was changed',
 };
 
+/** The refusal of a write that has got no timestamp, and so was sent to no replica. */
+export const stalledDiskRefusal = {
+  code: 'NOT_READY',
+  message: 'the disk of this node does not respond, so the write was not executed; use another node',
+} as const;
+
 /** The refusal for a write whose timestamp would be later than its client's deadline. */
 export const deadlineRefusal: Refusal = {
   code: 'REQUEST_TIMEOUT',

@@ -3,7 +3,7 @@
  * Redis, since Predis reads them by position.
  */
 
-import type { StatusApi } from '../../../node/node-api.ts';
+import type { StatusApi } from '../../../node/operator/status-api.ts';
 import type { ClusterMember } from '../cluster/cluster-slots.ts';
 import { redisNodeIdOf, withReachableHost, type ClientAddresses } from '../cluster/member-address.ts';
 import { arrayReply, CommandError, mapReply, textReply, type Reply } from '../../protocol/reply.ts';
