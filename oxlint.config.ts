@@ -5,6 +5,7 @@
  * and sees them caught.
  */
 
+import path from 'node:path';
 import { defineConfig, type OxlintOverride } from 'oxlint';
 
 /** Bottom first. The client library imports no other layer: applications load it without the store. */
@@ -90,6 +91,41 @@ const bannedProperties = [
 const redisLayers = ['protocol', 'memory', 'command', 'data-types'];
 const redisFolders = [...redisLayers, 'engine', 'lua', 'server'];
 
+/** Every folder of `src/node`, bottom first. The files beside `node.ts` wire them up, so no folder imports those. */
+export const nodeFolders = [
+  'base',
+  'peers/liveness',
+  'peers/rpc',
+  'peers/clock',
+  'peers/identity',
+  'peers',
+  'pages',
+  'requests/admission',
+  'requests/api',
+  'requests',
+  'pubsub',
+  'workers',
+  'replica',
+  'members',
+  'quorum',
+  'repair',
+  'coordinator',
+  'consensus',
+  'transactions',
+  'transactions/direct',
+  'updates',
+  'groups',
+  'counts',
+  'siblings',
+  'backup',
+  'regions',
+  'floor',
+  'master',
+  'operator',
+  'caches',
+  '.',
+];
+
 /** The rules match relative paths, so each depth of folders needs its own. The test checks that no file lies deeper. */
 const depths = [1, 2, 3, 4];
 
@@ -139,6 +175,21 @@ function redisOverrides(layer: string): OxlintOverride[] {
       banFolders(depth, banned, message),
     ]),
   );
+}
+
+function nodeOverride(folder: string, index: number): OxlintOverride {
+  const directory = path.posix.join('node', folder);
+  const depth = directory.split('/').length;
+  const banned = nodeFolders.slice(index + 1).map((other) => {
+    const relative = path.posix.relative(folder, other);
+    return RegExp.escape(relative.startsWith('..') ? relative : `./${relative}`);
+  });
+  const message = `${directory} imports only the folders before it in nodeFolders (oxlint.config.ts)`;
+  return restrictImports(directory, 1, [
+    ...layerPatterns('node', depth),
+    { regex: `^(${banned.join('|')})/[^/]+$`, message },
+    banFolders(depth, ['node'], 'import a file of the node by its shortest path'),
+  ]);
 }
 
 export default defineConfig({
@@ -214,6 +265,7 @@ export default defineConfig({
   overrides: [
     ...layers.slice(0, -1).flatMap(layerOverrides),
     ...redisLayers.flatMap(redisOverrides),
+    ...nodeFolders.slice(0, -1).map(nodeOverride),
     {
       files: portable.map((layer) => `src/${layer}/**/*.ts`),
       rules: {

@@ -7,11 +7,12 @@
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { globSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { before, describe, test } from 'node:test';
 import * as z from 'zod';
+import { nodeFolders } from '../../oxlint.config.ts';
 
 const repository = path.join(import.meta.dirname, '../..');
 
@@ -58,6 +59,11 @@ interface Plant {
 const imports = 'eslint(no-restricted-imports)';
 const globals = 'eslint(no-restricted-globals)';
 const properties = 'eslint(no-restricted-properties)';
+
+function formatImport(folder: string, other: string): string {
+  const relative = path.posix.relative(folder, `${other}/x.ts`);
+  return relative.startsWith('..') ? relative : `./${relative}`;
+}
 
 const plants: readonly Plant[] = [
   {
@@ -106,6 +112,22 @@ const plants: readonly Plant[] = [
       source: `export { x } from '${'../'.repeat(folder.split('/').length)}${other}/x.ts';`,
       rule: imports,
     })),
+  ),
+  ...nodeFolders.flatMap((folder, index) =>
+    nodeFolders.map((other, otherIndex) => ({
+      title: `node/${folder} may ${otherIndex > index ? 'not ' : ''}import node/${other}`,
+      folder: `node/${folder}`,
+      source: `import type { X } from '${formatImport(folder, other)}'; export type Y = X;`,
+      rule: otherIndex > index ? imports : undefined,
+    })),
+  ),
+  ...['../coordinator/x.ts', '../x.ts', '../../node/coordinator/x.ts', '../../http/x.ts', 'node:fs'].map(
+    (module) => ({
+      title: `node/replica may not import ${module}`,
+      folder: 'node/replica',
+      source: `export { x } from '${module}';`,
+      rule: imports,
+    }),
   ),
   {
     title: 'a type import in brackets is no way around them',
@@ -223,6 +245,18 @@ test('every source file is in a layer, at a depth that the rules cover', () => {
   assert.deepEqual(
     files.filter((file) => !isCovered(file.split(path.sep))),
     [],
+  );
+});
+
+test('every folder of the node has a place in its order, and the manual lists them in that order', () => {
+  const files = globSync('**/*.ts', { cwd: path.join(repository, 'src/node') });
+  const folders = new Set(files.map((file) => path.dirname(file).replaceAll(path.sep, '/')));
+  assert.deepEqual([...folders].sort(), nodeFolders.toSorted());
+  const page = readFileSync(path.join(repository, 'docs/internals/architecture.md'), 'utf8');
+  const [, table = ''] = page.slice(page.indexOf('## The node')).split('```');
+  assert.deepEqual(
+    table.match(/^[a-z]+(?=\/)/gm)?.reverse(),
+    nodeFolders.filter((folder) => /^[a-z]+$/.test(folder)),
   );
 });
 
