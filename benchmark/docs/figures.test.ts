@@ -98,7 +98,7 @@ function tablePassage(name: TableName): Passage {
 }
 
 const formatRate = (operation: string): string => formatNumber(medianOf(operation, perSecond));
-const formatCoreRate = (operation: string): string => formatNumber(1e6 / medianOf(operation, cpuMsPer1000));
+const formatCpuMs = (operation: string): string => formatNumber(medianOf(operation, cpuMsPer1000));
 const pauses = [
   ...listCells('clients', /^(commands|subscriber):/),
   ...listCells('one-url', /redis|rueidis|subscriber/),
@@ -121,10 +121,8 @@ const passages: Readonly<Record<string, readonly Passage[]>> = {
   'docs/guides/compatible-packages.md': [tablePassage('applications')],
   'examples/failover/README.md': [tablePassage('clients'), tablePassage('one-url')],
   'docs/operations/production.md': [
-    [
-      /(?<=the cluster handles about )[\d,]+ writes or [\d,]+/,
-      `${formatCoreRate('PUT')} writes or ${formatCoreRate('GET')}`,
-    ],
+    [/(?<=writes cost the cluster about )[\d.]+/, formatCpuMs('PUT')],
+    [/(?<=1,000 reads )[\d.]+/, formatCpuMs('GET')],
   ],
   'docs/reference/performance.md': [
     markedPassage('results', summaryMarkdown(results).trimEnd()),

@@ -194,7 +194,7 @@ export class AtomicUpdates implements Consensus {
     return transactions.length >= backlogTransactionsMin && !keys.some(this.#leases.isContended);
   }
 
-  /** Runs a client's atomic update. Updating several records requires a compatibility level that supports transactions. Never rejects. */
+  /** Runs a client's atomic update. Never rejects. */
   update<Result>(request: MultiKeyUpdateRequest<Result>): Promise<UpdateOutcome<Result>> {
     // An earlier attempt may be a plain write that is still stored as a hint. The retry's ballot must be higher than that write's
     // timestamp, so that the hint can't overwrite the retry later.
