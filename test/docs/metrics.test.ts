@@ -1,4 +1,4 @@
-/** docs/operations/monitoring.md names only metrics of the code, and docs/operations/troubleshooting.md has every alert. */
+/** docs/operations/monitoring.md names only metrics of the code, and every alert says what to do. */
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -16,14 +16,10 @@ test('every metric has a help text, and docs/operations/monitoring.md names no u
   for (const { name, help } of metrics) assert.notEqual(help, '', name);
 });
 
-test('the page for operators has a row for each alert, in bold if it is critical', () => {
-  const page = readFileSync(new URL('../../docs/operations/troubleshooting.md', import.meta.url), 'utf8');
-  const rows = Array.from(page.matchAll(/^\| ((?:\*\*)?`MiniDynamo.*?) \|/gm), ([, alert = '']) => alert);
-  const rules = alertRules();
-  const expected = rules.map(({ alert, labels }) =>
-    labels.severity === 'critical' ? `**\`${alert}\`**` : `\`${alert}\``,
-  );
-  assert.deepEqual(rows.toSorted(), expected.toSorted());
-  for (const { annotations } of rules)
-    assert.equal(annotations.help, 'docs/operations/troubleshooting.md#alerts');
+test('every alert gives its impact on clients, a remedy, and a page of the manual', () => {
+  for (const { alert, annotations } of alertRules()) {
+    assert.match(annotations.impact, /\.$/, alert);
+    assert.match(annotations.remedy, /\.$/, alert);
+    assert.match(annotations.help, /^docs\/operations\//, alert);
+  }
 });
