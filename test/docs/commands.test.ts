@@ -11,7 +11,7 @@ import { createProgram } from '../../src/cli/commands/program.ts';
 
 const repository = path.join(import.meta.dirname, '../..');
 const pages = globSync(
-  ['*.md', 'docs/{guides,reference,operations,internals}/*.md', '{examples,test}/*.md'],
+  ['*.md', 'docs/{guides,reference,operations,internals}/*.md', '{examples,test}/*.md', 'deploy/**/*.md'],
   {
     cwd: repository,
   },

@@ -18,7 +18,12 @@ const rulesSchema = z.strictObject({
           expr: z.string(),
           for: z.string().regex(/^\d+[mh]$/),
           labels: z.strictObject({ severity: z.enum(['warning', 'critical']) }),
-          annotations: z.strictObject({ summary: z.string(), impact: z.string(), remedy: z.string(), help: z.string() }),
+          annotations: z.strictObject({
+            summary: z.string(),
+            impact: z.string(),
+            remedy: z.string(),
+            help: z.string(),
+          }),
         }),
       ),
     }),

@@ -11,9 +11,12 @@ import { test } from 'node:test';
 import { releasedLinks } from './released-links.ts';
 
 const repository = path.join(import.meta.dirname, '../..');
-const pages = globSync(['*.md', '{test,tooling}/*.md', '{benchmark,examples}/**/*.md', 'docs/**/*.md'], {
-  cwd: repository,
-});
+const pages = globSync(
+  ['*.md', '{test,tooling}/*.md', '{benchmark,deploy,examples}/**/*.md', 'docs/**/*.md'],
+  {
+    cwd: repository,
+  },
+);
 
 /** The anchors that GitHub gives to the headings of a page. */
 function anchorsOf(text: string): Set<string> {

@@ -6,7 +6,7 @@ import { findFreePorts } from '../../../src/server/local-cluster/free-ports.ts';
 import { planAndApply } from '../../e2e/runbooks/manual.ts';
 import { eventually } from '../../support/wait.ts';
 import { Application } from './application.ts';
-import { readBlocks, type Terminal } from './terminal.ts';
+import { readBlocks, readChartBlocks, type Terminal } from './terminal.ts';
 
 export type Stages = Readonly<Record<string, () => Promise<unknown>>>;
 
@@ -18,7 +18,7 @@ export function planNewRelease(terminal: Terminal): Stages {
   const { type } = terminal;
   const application = new Application(terminal, { isQualified: true });
   const [, install = '', status = ''] = readBlocks('Install', 3);
-  const [replaceVolume = '', , resize = ''] = readBlocks('Volumes', 3);
+  const [replaceVolume = '', , resize = ''] = readChartBlocks('Volumes', 3);
   const checked = (stage: (terminal: Terminal) => Promise<unknown>) => async () => {
     await stage(terminal);
     await waitUntilHealthy(terminal);
@@ -39,12 +39,12 @@ export function planNewRelease(terminal: Terminal): Stages {
     },
     'a refused setting': checked(() => tryRefusedSetting(terminal, application)),
     'from three pods to five': checked(async () => {
-      const [scale = '', plan = '', apply = ''] = readBlocks('From three pods to five', 3);
+      const [scale = '', plan = '', apply = ''] = readChartBlocks('From three pods to five', 3);
       await type(scale);
       await planAndApply(type, { plan, apply, isDone: () => hasOwners(terminal, 5) });
     }),
     'from five pods to three': checked(async () => {
-      const [plan = '', apply = '', scale = ''] = readBlocks('From five pods to three', 3);
+      const [plan = '', apply = '', scale = ''] = readChartBlocks('From five pods to three', 3);
       await planAndApply(type, { plan, apply, isDone: () => hasOwners(terminal, 3) });
       await type(scale);
     }),
@@ -74,7 +74,7 @@ export function planNewRelease(terminal: Terminal): Stages {
 
 /** Fails if the pods wait for their grace period of five minutes. */
 export async function uninstall({ type }: Terminal): Promise<void> {
-  await type(`${readBlocks('Uninstall', 1).join('')}kubectl wait --for delete ${nodePods} --timeout 2m`);
+  await type(`${readChartBlocks('Uninstall', 1).join('')}kubectl wait --for delete ${nodePods} --timeout 2m`);
 }
 
 async function waitUntilHealthy(terminal: Terminal): Promise<void> {
@@ -138,7 +138,10 @@ async function tryRefusedSetting({ type }: Terminal, application: Application): 
 }
 
 async function backUpAndRestore({ type }: Terminal): Promise<void> {
-  const [backUp = '', copyOut = '', preview = '', release = ''] = readBlocks('Backups and monitoring', 4);
+  const [backUp = '', copyOut = '', preview = '', release = ''] = readChartBlocks(
+    'Backups and monitoring',
+    4,
+  );
   const putBoth = (value: string): Promise<string> =>
     eventually(() => type(`${inPod} put cart/7 ${value}; ${inPod} put cart/8 ${value}`));
   await putBoth('old');

@@ -29,6 +29,10 @@ export function readBlocks(heading: string, count: number, language = 'sh'): rea
   return readCodeBlocks('operations/kubernetes.md', heading, count, language);
 }
 
+export function readChartBlocks(heading: string, count: number): readonly string[] {
+  return readCodeBlocks('../deploy/helm/mini-dynamo/README.md', heading, count);
+}
+
 export class Terminal {
   readonly target: Target;
   readonly folder = mkdtempSync(join(tmpdir(), 'mini-dynamo-kubernetes-'));
