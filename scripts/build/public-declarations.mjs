@@ -3,6 +3,8 @@
  *
  * It relies on the layout of the compiler's output, in which only top-level statements start with a keyword in the first column. It errs
  * on the side of keeping: any word outside a comment counts as a reference, and a statement that it cannot name stays in its file.
+ *
+ * Declaration bundlers such as API Extractor would add a second TypeScript compiler to every install from git.
  */
 
 import path from 'node:path';

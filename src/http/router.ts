@@ -2,6 +2,8 @@
  * The router for every path on the client port outside `/kv`: the list of routes, and their shared request handling.
  *
  * Bodies are subject to the node's limits and timeouts, and errors have the same formats as for `/kv`.
+ *
+ * The fixed paths need only a `Map`, and `zod` validates their JSON. Fastify would add 47 packages.
  */
 
 import { badRequest, StoreError } from '../core/errors.ts';

@@ -1,6 +1,8 @@
 /**
  * Splits input into JSON objects. Besides JSON Lines, it accepts the typical output of formatters and database exports: objects that span
  * several lines, are enclosed in an array, or are separated by commas.
+ *
+ * The package `stream-json` cannot skip an invalid entry.
  */
 
 import { CommandFailure } from '../program/command-failure.ts';

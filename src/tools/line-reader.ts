@@ -1,6 +1,8 @@
 /**
  * Reads the lines of a text file, which may be gzipped and may use any line endings.
  * Empty lines are skipped, but they count towards line numbers.
+ *
+ * `readline` has no limit on a line's length, and splits JSON at U+2028.
  */
 
 import { pipeline, Readable } from 'node:stream';

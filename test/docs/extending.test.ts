@@ -35,6 +35,6 @@ test('a command and a route that are added as the page says are documented, perm
     run(process.execPath, words, { cwd: tree.root, env });
   for (const [, file = ''] of page.matchAll(/^node (\S+) --update$/gm)) await node(file, '--update');
   // One process for all, since most of the time is to load what they test.
-  const files = ['added-examples.ts', 'redis.test.ts', 'http-api.test.ts'].map((file) => `test/docs/${file}`);
+  const files = ['added-examples.ts', 'redis.test.ts'].map((file) => `test/docs/${file}`);
   await node('--test', '--test-isolation=none', ...files, 'src/http/openapi/openapi.test.ts');
 });

@@ -2,6 +2,8 @@
  * Writes the command table as completion scripts. A script never runs the program, so completion is instant and contacts no node.
  *
  * All three work alike: they follow the words before the cursor to the path of a command, such as `/user/add`, and offer what it takes.
+ *
+ * The package `@bomb.sh/tab` is not used, because it has not reached version 1.0.
  */
 
 import type { CommandEntry, OptionEntry, Values } from './command-table.ts';

@@ -1,5 +1,5 @@
 /**
- * The summary and parameters of each route, for `/openapi.json` and for `ignored-parameters.ts`. The full reference is
+ * The summary and parameters of each route, for `/openapi.json` and for `ignored-parameters.ts`. The rules that span several routes are in
  * docs/reference/http-api.md.
  */
 
@@ -304,8 +304,14 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
     summary: 'Subscribes to channel patterns, in the format used by @upstash/redis.',
     response: eventStreamType,
   },
-  'GET /cluster': { summary: 'The members and their status.' },
-  'GET /cluster/plan': { summary: 'The partitions that the staged membership changes would move.' },
+  'GET /cluster': {
+    summary:
+      'The members and their status. `speaks` is a member’s highest compatibility level, and `groups_taking_in` lists the key groups that still migrate.',
+  },
+  'GET /cluster/plan': {
+    summary:
+      'The partitions that the staged membership changes would move. `endangered` lists those that may lose writes.',
+  },
   'POST /cluster/members': {
     summary: 'Adds members. They own no partitions until a plan is applied.',
     status: 202,
@@ -325,7 +331,10 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   },
   'POST /cluster/settings': { summary: 'Changes settings that all nodes share.', status: 202 },
   'POST /cluster/upgrade': { summary: 'Raises the compatibility level of the cluster.', status: 202 },
-  'GET /cluster/regions': { summary: 'The regions and their replication lag.' },
+  'GET /cluster/regions': {
+    summary:
+      'The regions. `behind_ms` is this region’s replication lag, and `lag_ms` is the other region’s, or -1 during the initial sync.',
+  },
   'POST /cluster/regions': { summary: 'Links this cluster to another region.', status: 202 },
   'POST /cluster/regions/remove': { summary: 'Removes a region.', status: 202 },
   'POST /internal/get': { summary: 'This node’s local copy of a key.' },

@@ -1,4 +1,9 @@
-/** Typed channels on which the nodes notify each other. Clients can neither publish nor subscribe to them. */
+/**
+ * Typed channels on which the nodes notify each other. Clients can neither publish nor subscribe to them.
+ *
+ * A message reaches all nodes, including the sender, at most once and in order. A node without a subscriber ignores it. Add one message of
+ * each new channel to `test/simulation/internal-channels.test.ts`, because other releases rely on its name and field names.
+ */
 
 import type { ChannelMessage } from '../../protocol/pubsub-messages.ts';
 import type { Subscriber } from './subscriptions.ts';

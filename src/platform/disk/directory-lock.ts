@@ -10,6 +10,8 @@
  * A process with the same boot id, pid namespace and host as the holder asks the kernel whether the holder is still running. That is
  * impossible across containers and machines, so every holder also rewrites its file periodically as a heartbeat. A holder in another
  * container or on another machine is presumed dead after `lockStaleAfterMs` without a heartbeat. The file's content is only informational.
+ *
+ * The lock of `proper-lockfile` always expires after a time, which is unsafe for a paused node.
  */
 
 import { readdir, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises';

@@ -1,6 +1,8 @@
 /**
  * The credentials with which commands authenticate. They come from `--user name:password` or, failing that, from `MINI_DYNAMO_USER`. The
  * environment variable keeps the password out of the process list.
+ *
+ * The line of `admin.env` is not read with `util.parseEnv`, which cuts a password at `#`.
  */
 
 import type { Command } from 'commander';

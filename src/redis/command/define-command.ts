@@ -85,7 +85,16 @@ const absentOptions = {
   bypassesMulti: undefined,
 };
 
-/** Builds a data command from its definition. A function given as `definition` is the `onKey` handler. */
+/**
+ * Builds a data command, which sees only the values of its keys, and never the client's session. A function given as `definition` is the
+ * `onKey` handler. To set other properties, pass an object, such as `{ event: 'set', onKey }`. A blocking command has `blocking` instead.
+ *
+ * The handler runs as one atomic update, and the same handler runs in transactions, scripts and plain writes. It may be retried, so it must
+ * depend only on the value and the command's arguments. If its work grows with a collection, make it a generator that yields every few
+ * milliseconds (`core/async/time-slicing.ts`). It reaches further keys through `handle.forKey`.
+ *
+ * Tests expect Redis to have every command with a version up to 7.4.0.
+ */
 export function defineCommand(
   syntax: string,
   traits: Traits,

@@ -11,7 +11,10 @@ import type {
   ServerCommand,
 } from './call.ts';
 
-/** Builds a script command, a keyless command or a server command. */
+/**
+ * Builds a command with exactly one handler: `script` (`EVAL`), `keyless` (`ECHO`, which scripts may call too), or `run` for a command on
+ * the connection or the node (`INFO`).
+ */
 export function defineServerCommand(
   syntax: string,
   traits: Traits,

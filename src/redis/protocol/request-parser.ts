@@ -7,6 +7,9 @@
  * Arguments are views into the pushed chunks, so a chunk must not be modified after it is pushed. An argument is copied only if it spans
  * chunks. While waiting for more bytes, the parser holds at most one partial request, whose size is bounded by `RequestLimits`. The result
  * does not depend on where the stream is split. The limits and error messages follow Redis (`networking.c`).
+ *
+ * `redis-parser` and `hiredis` parse replies, not requests. They support neither inline commands nor size limits, and cannot pause in the
+ * middle of a received chunk.
  */
 
 import { clientLimits } from '../../serving/client-limits.ts';

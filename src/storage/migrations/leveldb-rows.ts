@@ -4,6 +4,8 @@
  * Versions of a key may be spread over several tables and the write-ahead log. These sources are merged in key order, and the newest entry
  * of each key wins. The reader keeps the whole log in memory (up to 4 MiB), plus one block of each table whose key range includes the
  * current key.
+ *
+ * The package `classic-level` would add native code and eleven other packages to every installation.
  */
 
 import { compareBytes } from '../../core/bytes/bytes.ts';

@@ -1,4 +1,8 @@
-/** A connection to a server that speaks the Redis protocol. Commands are pipelined, and replies arrive in order. */
+/**
+ * A connection to a server that speaks the Redis protocol. Commands are pipelined, and replies arrive in order.
+ *
+ * `PSYNC` needs the raw socket, so `@redis/client` would be a second client.
+ */
 
 import type { Socket } from 'node:net';
 import { addAbortSignal } from 'node:stream';
