@@ -50,7 +50,7 @@ test('every TypeScript example compiles in strict TypeScript [slow]', (context) 
     }
   }
   assert.ok(count > 15);
-  for (const name of ['chat.mts', 'flags.mts'])
+  for (const name of ['chat.mts', 'flags.mts', 'leader-election.mts'])
     copyFileSync(path.join(root, 'examples', name), path.join(folder, name));
   writeFileSync(path.join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['*.mts'] }));
   const { stdout } = spawnSync(process.execPath, [path.join(root, 'node_modules/typescript/bin/tsc')], {
