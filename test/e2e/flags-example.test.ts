@@ -1,4 +1,4 @@
-/** `examples/flags.mts` and the guide's leader election, unmodified, while a node is killed. */
+/** `examples/flags.mts` and `examples/leader-election.mts`, unmodified, while a node is killed. */
 
 import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 
 import type * as Flags from '../../examples/flags.mts';
+import { campaign } from '../../examples/leader-election.mts';
 import { StoreError } from '../../src/client/client.ts';
 import { startCluster } from '../../src/testing/test-cluster.ts';
 import { until } from '../support/wait.ts';
@@ -79,17 +80,9 @@ test('flags, limits, billing, seats and the leader outlast a killed node', async
   await Promise.all(running);
 });
 
-test("the guide's leader election announces each leader to the others", async (t) => {
-  await using cluster = await startCluster({ nodes: 1 });
-  const guide = await readFile(new URL('../../docs/guides/client-library.md', import.meta.url), 'utf8');
-  const [, code = ''] = /### Leader election\n[\s\S]*?```ts\n([\s\S]*?)```/.exec(guide) ?? [];
-  const file = join(cluster.folder, 'election.mts');
-  const library = new URL('../../src/client/client.ts', import.meta.url).href;
-  const beginning = `import { connect } from '${library}'; const db = connect('${cluster.url('n1')}');`;
-  await writeFile(file, `${beginning}\n${code}\nexport { campaign };`);
-  const { campaign } = (await import(pathToFileURL(file).href)) as {
-    readonly campaign: (name: string, lead: () => Promise<void>, stopping: AbortSignal) => Promise<void>;
-  };
+test('the leader election announces each leader to the others', async (t) => {
+  await using cluster = await startCluster();
+  const db = cluster.client();
   const [ada, bob] = [new AbortController(), new AbortController()];
   t.after(() => (ada.abort(), bob.abort()));
   const leaders = cluster
@@ -99,9 +92,10 @@ test("the guide's leader election announces each leader to the others", async (t
     while ((await leaders.next()).value?.value.name !== name);
   };
   const led = new Set<string>();
-  const running = [campaign('ada', async () => void led.add('ada'), ada.signal)];
+  const running = [campaign(db, 'ada', async () => void led.add('ada'), ada.signal)];
   await untilLeads('ada');
-  running.push(campaign('bob', async () => void led.add('bob'), bob.signal));
+  await cluster.kill('n3');
+  running.push(campaign(db, 'bob', async () => void led.add('bob'), bob.signal));
   ada.abort();
   await untilLeads('bob');
   await until(() => led.has('bob'));

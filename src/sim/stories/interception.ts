@@ -7,6 +7,13 @@
  * down. The messages of other background tasks wait unseen until the interception ends, since anti-entropy would repair replicas at a random time.
  *
  * One dependence remains: a read whose reply takes 3 ms or more may be hedged, after a delay that follows from earlier latencies.
+ *
+ *   intercept                   starts the interception. A client's reply is then shown under the command that causes it
+ *   deliver n1 n2, drop n1 n2   delivers or loses the oldest waiting message from n1 to n2
+ *   stabilize                   delivers messages, oldest first, until none waits and every client has its reply
+ *   release                     ends the interception
+ *
+ * Timestamps and ballots are named `t1`, `t2`, … in order of appearance.
  */
 
 import type { NodeId } from '../../core/config.ts';
