@@ -9,10 +9,10 @@ import { alertRules } from './deploy-files.ts';
 test('every metric has a help text, and docs/operations/monitoring.md names no unknown metric', () => {
   const page = readFileSync(new URL('../../docs/operations/monitoring.md', import.meta.url), 'utf8');
   const [, section = ''] = /^## Metrics\n([^]*?)^## /m.exec(page) ?? [];
-  const rows = Array.from(section.matchAll(/^\| (`.*?`) \|/gm), ([, names = '']) => names.split(', '));
-  const expected = metrics.map(({ name }) => `\`${name}\``);
-  assert.notEqual(rows.length, 0);
-  for (const name of rows.flat()) assert.ok(expected.includes(name), name);
+  const named = section.match(/mini_dynamo_\w+/g) ?? [];
+  const known = metrics.map(({ name }) => name);
+  assert.notEqual(named.length, 0);
+  for (const name of named) assert.ok(known.includes(name), name);
   for (const { name, help } of metrics) assert.notEqual(help, '', name);
 });
 
