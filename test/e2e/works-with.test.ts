@@ -375,22 +375,19 @@ test('packages for Redis do their job on two nodes, and docs/guides/compatible-p
   await Promise.all(
     jobs.map((job) =>
       context.test(job.packages.join(' and '), async (subtest) => {
-        const sent = new Set<string>();
         const closing: (() => unknown)[] = [];
         subtest.after(async () => {
           for (const close of closing.toReversed()) await close();
         });
-        const taps = ['n1', 'n2'].map((id) => tap(cluster.node(id).address.port, sent));
-        const [first = 0, second = 0] = await Promise.all(taps.map(listen));
-        closing.push(...taps.map((server) => () => server.close()));
+        const [first = 0, second = 0] = ['n1', 'n2'].map((id) => cluster.node(id).address.port);
         await job.run({ ports: [first, second], onEnd: (close) => closing.push(close) });
         const names = job.packages.map((name) => `\`${name}\` ${manifest.devDependencies[name]}`);
-        rows.set(job, `| ${names.join(', ')} | ${job.does} | ${[...sent].toSorted().join(', ')} |\n`);
+        rows.set(job, `| ${names.join(', ')} | ${job.does} |\n`);
       }),
     ),
   );
   if (rows.size < jobs.length) return;
-  const expected = `| package | what is tested | commands used |\n|---|---|---|\n${jobs.map((job) => rows.get(job)).join('')}`;
+  const expected = `| package | what is tested |\n|---|---|\n${jobs.map((job) => rows.get(job)).join('')}`;
   const text = readFileSync(page, 'utf8');
   if (process.argv.includes('--update')) {
     writeFileSync(
