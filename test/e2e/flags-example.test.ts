@@ -1,10 +1,7 @@
 /** `examples/flags.mts` and `examples/leader-election.mts`, unmodified, while a node is killed. */
 
 import assert from 'node:assert/strict';
-import { readFile, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import { test } from 'node:test';
-import { pathToFileURL } from 'node:url';
 
 import type * as Flags from '../../examples/flags.mts';
 import { campaign } from '../../examples/leader-election.mts';

@@ -2,8 +2,7 @@
  * Packages that people put on a Redis server do their main job on real nodes, as they come from npm. Each
  * uses two nodes, and operations that must be atomic run on both concurrently.
  *
- * `node test/e2e/works-with.test.ts --update` rewrites the table of docs/guides/compatible-packages.md, with the commands
- * that the packages sent.
+ * `node test/e2e/works-with.test.ts --update` rewrites the table of docs/guides/compatible-packages.md.
  */
 
 import assert from 'node:assert/strict';
@@ -11,7 +10,7 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer as createHttpServer, type RequestListener } from 'node:http';
 import { createRequire } from 'node:module';
-import { connect, createServer, type AddressInfo, type Server } from 'node:net';
+import type { AddressInfo, Server } from 'node:net';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -38,8 +37,6 @@ import redisDriver from 'unstorage/drivers/redis';
 
 import manifest from '../../tooling/package.json' with { type: 'json' };
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { computeRedisLimits } from '../../src/redis/redis-limits.ts';
-import { RequestParser } from '../../src/redis/protocol/request-parser.ts';
 import { until } from '../support/wait.ts';
 import { openChat } from './chat-server.ts';
 import { moderateTiming, waitTimeoutMs } from './wait-timeout.ts';
@@ -47,8 +44,6 @@ import { moderateTiming, waitTimeoutMs } from './wait-timeout.ts';
 const host = '127.0.0.1';
 const page = new URL('../../docs/guides/compatible-packages.md', import.meta.url);
 const table = /(<!-- packages: .* -->\n\n)([^]*?)(\n<!-- end of packages -->)/;
-/** Commands that clients send automatically when they connect. */
-const greetings = new Set(['AUTH', 'CLIENT', 'COMMAND', 'HELLO', 'INFO', 'PING', 'QUIT', 'SELECT']);
 
 // Queue libraries leave commands behind that nobody waits for. They end with the connection, perhaps after the test.
 const emit = process.emit.bind(process) as (...event: readonly unknown[]) => boolean;
@@ -523,29 +518,4 @@ async function visitCounter(nodes: Nodes, client: NodeRedis): Promise<string> {
 async function listen(server: Server): Promise<number> {
   await new Promise<void>((resolve) => server.listen(0, host, resolve));
   return (server.address() as AddressInfo).port;
-}
-
-/** A server that passes everything on to a node, and notes the commands. */
-function tap(port: number, sent: Set<string>): Server {
-  return createServer((client) => {
-    const node = connect({ port, host });
-    const parser = new RequestParser(computeRedisLimits(1 << 20));
-    let isHttp: boolean | undefined;
-    client.on('data', (chunk) => {
-      isHttp ??= !String(chunk).startsWith('*');
-      if (isHttp) {
-        // By HTTP a command is an array that begins with its name.
-        for (const [, name = ''] of String(chunk).matchAll(/\["([a-z]+)",/gi)) sent.add(name.toUpperCase());
-        return;
-      }
-      parser.push(Buffer.from(chunk));
-      for (let words = parser.next(); words !== undefined; words = parser.next()) {
-        const name = String(words[0]).toUpperCase();
-        if (!greetings.has(name)) sent.add(name);
-      }
-    });
-    client.pipe(node).pipe(client);
-    client.on('error', () => node.destroy()).on('close', () => node.destroy());
-    node.on('error', () => client.destroy()).on('close', () => client.destroy());
-  });
 }
