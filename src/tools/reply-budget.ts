@@ -7,6 +7,8 @@
  * node's memory for as long as the output stalls.
  *
  * A value that can never fit is fetched while no other key is being read or written.
+ *
+ * The bound can be exceeded briefly behind a proxy that removes `Content-Length`, and while several collections grow as they are read.
  */
 
 /** Enough to keep a fast link busy. Encoding a value for the output copies it several times. */

@@ -4,6 +4,11 @@
  *
  * Ballots cannot decide this, because a round may rewrite an unchanged value under a new ballot, and because an adoption is itself a round.
  * So the rule compares write times. An adopted value keeps its original write time, which marks it as a copy.
+ *
+ * An adopted value also records the region and the time of the failover as `takeover`. Rewrites and expiry updates preserve this field, and
+ * a rebuild that restores an adopted value sets it too. When a hint of that region is replayed, W4 and W5 compare its timestamp with
+ * `takeover` instead of `written`. The hinted write can therefore replace an adopted value that has a later timestamp. A key cannot leave
+ * consensus, or change its home, until the hints from the time of the failover are delivered.
  */
 
 import type { Checksum } from '../bytes/crc32.ts';

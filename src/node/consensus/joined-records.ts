@@ -5,6 +5,10 @@
  *
  * A joined record takes the fast path, even if the round's other records were prepared. The fast path checks its bases only after the
  * functions have run (F2, F3), so it does not matter when a base was read. A key that cannot join gets a preview (key-previews.ts).
+ *
+ * A key cannot join if it is contended, not stored on the proposer, above 64 KiB or absent from a cache (C3), or if the batch has a plain
+ * write (W6). An update that finds more keys or bytes than it was admitted for may have to leave its round and queue again, with those keys
+ * declared (update-admission.ts).
  */
 
 import { DelegatingPageLoader, type PageLoader } from '../pages/tree-pages.ts';

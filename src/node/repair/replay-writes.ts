@@ -6,6 +6,13 @@
  * round on the other replicas may have rewritten an older value under a higher ballot. So the write is sent to all replicas under its
  * original timestamp. A write is "settled" when its hint may be deleted. That is the case once it is stored on enough replicas to intersect
  * every prepare quorum. If replicas refuse the write, it is settled once a Paxos round has compared it with the key's value (W4).
+ *
+ * If the key has joined a key group since the write, the hint's holder updates the group, applying W4 and W5 to the key's entry. Until all
+ * keys have migrated into their groups, a group keeps `written` and `valueWritten` for every key, even a deleted or expired key.
+ *
+ * If the key has stopped keeping siblings since the write, the hint's newest sibling is replayed as in W3. If the key has started to keep
+ * siblings, or has become active-active, no round can run. Each replica then applies W4 and W5 itself, under the dot just above its
+ * version, and the hint stays until every replica has replied.
  */
 
 import { chooseHintRoute, type KeyModeSettings } from '../../core/consensus/key-mode.ts';

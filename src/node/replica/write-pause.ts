@@ -4,6 +4,10 @@
  * Every node pauses before any node ends its copy, and resumes only after all have. So a write in the backup began before the last node
  * paused, and every write that was acknowledged before it began is in the backup too. That covers a client's consecutive writes, the phases
  * of a transaction, and the removal of a copy that another node has taken over. Writes in flight need not finish first.
+ *
+ * The pause holds every record that reaches `Replica.put`, from a peer or from the node's own coordinator: plain writes, siblings, accepts,
+ * hints, repairs and the other region's writes. Reads and prepares continue, and so do hints for versions that a quorum has already
+ * accepted.
  */
 
 import type { Clock } from '../../ports/clock.ts';
