@@ -109,7 +109,10 @@ function buildOperation(
 ): Operation {
   const path = name.slice(name.indexOf(' ') + 1);
   const pathParameters = [...path.matchAll(/\{(\w+)\}|\*$/g)].map(([, name = 'words']) => name);
-  const { summary, query, headers } = description;
+  const { summary, fields = {}, query, headers } = description;
+  const notes = Object.entries(fields).map(([field, meaning]) => `\`${field}\`: ${meaning}.`);
+  if (permission !== 'none' && permission !== 'user')
+    notes.unshift(`Requires a user with the --${permission} permission.`);
   const content = buildContent(body === undefined || body === 'bytes' ? description.body : body);
   const isOptional =
     body === undefined || body === 'bytes'
@@ -119,9 +122,7 @@ function buildOperation(
     operationId: toOperationId(name),
     summary,
     ...(permission === 'none' ? { security: [{}] } : {}),
-    ...(permission === 'none' || permission === 'user'
-      ? {}
-      : { description: `Requires a user with the --${permission} permission.` }),
+    ...(notes.length > 0 && { description: notes.join('\n\n') }),
     parameters: [
       ...pathParameters.map((item) => ({
         name: item,

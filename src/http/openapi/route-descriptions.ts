@@ -12,6 +12,8 @@ export type Content = z.ZodType | string | readonly (z.ZodType | string)[];
 
 export interface RouteDescription {
   readonly summary: string;
+  /** The meaning of the response's fields whose names are not enough. */
+  readonly fields?: Readonly<Record<string, string>>;
   /** The query parameters that the route honours. The router refuses those of other routes. */
   readonly query?: z.ZodObject;
   /**
@@ -305,12 +307,17 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
     response: eventStreamType,
   },
   'GET /cluster': {
-    summary:
-      'The members and their status. `speaks` is a member’s highest compatibility level, and `groups_taking_in` lists the key groups that still migrate.',
+    summary: 'The members and their status.',
+    fields: {
+      speaks: 'a member’s highest compatibility level',
+      groups_taking_in: 'the key groups that still migrate',
+    },
   },
   'GET /cluster/plan': {
-    summary:
-      'The partitions that the staged membership changes would move. `endangered` lists those that may lose writes.',
+    summary: 'The partitions that the staged membership changes would move.',
+    fields: {
+      endangered: 'the partitions that may lose writes',
+    },
   },
   'POST /cluster/members': {
     summary: 'Adds members. They own no partitions until a plan is applied.',
@@ -332,8 +339,11 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   'POST /cluster/settings': { summary: 'Changes settings that all nodes share.', status: 202 },
   'POST /cluster/upgrade': { summary: 'Raises the compatibility level of the cluster.', status: 202 },
   'GET /cluster/regions': {
-    summary:
-      'The regions. `behind_ms` is this region’s replication lag, and `lag_ms` is the other region’s, or -1 during the initial sync.',
+    summary: 'The regions and their replication lag.',
+    fields: {
+      behind_ms: 'this region’s replication lag',
+      lag_ms: 'the other region’s lag; -1 during the initial sync',
+    },
   },
   'POST /cluster/regions': { summary: 'Links this cluster to another region.', status: 202 },
   'POST /cluster/regions/remove': { summary: 'Removes a region.', status: 202 },
@@ -353,15 +363,53 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
   },
   'GET /debug/tasks': { summary: 'The background tasks, each with its last error.' },
   'GET /debug/load': { summary: 'Running and queued requests.' },
-  'GET /debug/hints': { summary: 'Hints that this node stores for other nodes.' },
-  'GET /debug/ae': { summary: 'Anti-entropy status: differences between replicas.' },
+  'GET /debug/hints': {
+    summary: 'Hints that this node stores for other nodes.',
+    fields: {
+      cancelled: 'hints dropped because their target acknowledged the original write after all',
+      stale: 'hints dropped because they are older than the tombstone floor',
+      left_out: 'hints not stored because their target is up but overloaded',
+      full: 'hints not stored because hint storage is full',
+    },
+  },
+  'GET /debug/ae': {
+    summary: 'Anti-entropy status: differences between replicas.',
+    fields: {
+      evidence: '`complete` if the node has all its data',
+      cause:
+        'why it may not: its disk is `fresh`, `lost`, `rolled-back` or `damaged`, or it has `gained` partitions',
+      unfinished: 'partitions whose records this node must still fetch from the peer',
+      ahead: 'partitions in which the peer lacks versions that this node has',
+      foreign: 'records of partitions that this node no longer owns, awaiting transfer',
+    },
+  },
   'GET /debug/deleted-keys': {
     summary: 'Lists the deleted keys of a node that has no live keys.',
     query: z.object({ cursor: optionalString }),
   },
-  'GET /debug/floor': { summary: 'The tombstone GC watermark (floor) of each partition.' },
-  'GET /debug/persist': { summary: 'Storage statistics.' },
-  'GET /debug/peers': { summary: 'This node’s view of its peers.' },
+  'GET /debug/floor': {
+    summary: 'The tombstone GC watermark (floor) of each partition.',
+    fields: {
+      promise_ms: 'the node refuses writes with timestamps up to this time',
+      strays_refused: 'versions older than the tombstone floor that were refused on arrival',
+      strays_dropped: 'such versions that were dropped during recovery from data loss',
+    },
+  },
+  'GET /debug/persist': {
+    summary: 'Storage statistics.',
+    fields: {
+      gone_before_ms: 'a cache’s eviction cutoff: keys last used before this time are evicted',
+      warning: 'why a cache’s size limit does not bound it',
+    },
+  },
+  'GET /debug/peers': {
+    summary: 'This node’s view of its peers.',
+    fields: {
+      lagging: 'round trips to the peer are persistently late',
+      limping: 'the member has stepped down because its replies are late',
+      busy: 'the peer’s heartbeats report a busy CPU',
+    },
+  },
   'GET /debug/figures': { summary: 'Statistics of this node for the console.' },
   'GET /debug/cluster': { summary: 'Statistics of all nodes for the console.' },
   'GET /debug/traffic': {
@@ -378,7 +426,17 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
       samples: z.literal('none').optional().describe('leaves out the intervals'),
     }),
   },
-  'GET /debug/requests': { summary: 'Recent failed and slow requests.', query: z.object(nodeScopeParameter) },
+  'GET /debug/requests': {
+    summary: 'Recent failed and slow requests.',
+    fields: {
+      reason: 'the phase that took longest',
+      result:
+        '`done`, `not-read`, `not-applied`, `unknown`, or `failed`: a script or batch that may be partly applied',
+      runs: 'how often the command ran. At most one run takes effect',
+      unreported: 'the nodes whose requests are missing',
+    },
+    query: z.object(nodeScopeParameter),
+  },
   'GET /debug/repair': { summary: 'The progress of a repair.' },
   'POST /debug/repair': {
     summary: 'Starts a repair with the other replicas.',
