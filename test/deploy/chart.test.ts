@@ -205,7 +205,7 @@ test(
   { skip: withoutPosix },
   () => {
     const [command = '', create] =
-      /^sed .*$/m.exec(read('docs/operations/kubernetes.md'))?.[0].split(' | ') ?? [];
+      /^sed .*$/m.exec(read('deploy/helm/mini-dynamo/README.md'))?.[0].split(' | ') ?? [];
     assert.equal(create, 'kubectl create --filename -');
     const { stdout } = spawnSync('sh', ['-c', command], { cwd: repository, encoding: 'utf8' });
     const images = [...stdout.matchAll(/^ *image: (.*)$/gm)].map(([, image]) => image);

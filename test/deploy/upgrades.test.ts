@@ -66,7 +66,7 @@ test('services on several machines are restarted one by one, each when its node 
 });
 
 test('the new image goes to the container of the StatefulSet', () => {
-  const commands = read('docs/operations/kubernetes.md');
+  const commands = read('deploy/helm/mini-dynamo/README.md');
   const [, set, container] = /set image statefulset\/(\S+) ([^=]+)=/.exec(commands) ?? [];
   const named = z.object({ name: z.string() });
   const template = z.object({ spec: z.object({ containers: z.array(named) }) });

@@ -12,7 +12,7 @@ import { releasedLinks } from './released-links.ts';
 
 const repository = path.join(import.meta.dirname, '../..');
 const pages = globSync(
-  ['*.md', '{test,tooling}/*.md', '{benchmark,deploy,examples}/**/*.md', 'docs/**/*.md'],
+  ['*.md', '{src,test,tooling}/*.md', '{benchmark,deploy,examples}/**/*.md', 'docs/**/*.md'],
   {
     cwd: repository,
   },
