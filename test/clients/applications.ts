@@ -219,13 +219,6 @@ export const applications: readonly Application[] = [
   },
 ];
 
-/** The code blocks between a heading of a page in docs/operations and the next heading. */
-export function examplesUnder(heading: string, file: string): readonly string[] {
-  const page = readFileSync(join(import.meta.dirname, '..', '..', 'docs', 'operations', file), 'utf8');
-  const section = page.split(/^##+ /m).find((text) => text.startsWith(`${heading}\n`)) ?? '';
-  return [...section.matchAll(/^```\w+\n([^]*?)^```/gm)].map(([, code = '']) => code);
-}
-
 /** The text of a file in examples/failover. */
 export function readExample(file: string): string {
   return readFileSync(join(import.meta.dirname, '..', '..', 'examples', 'failover', file), 'utf8');

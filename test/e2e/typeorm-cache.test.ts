@@ -1,4 +1,4 @@
-/** Runs the TypeORM example of docs/guides/compatible-packages.md. Its packages are large, so only this test installs them. */
+/** Runs examples/typeorm-cache.md. Its packages are large, so only this test installs them. */
 
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -8,9 +8,9 @@ import { test } from 'node:test';
 import { promisify } from 'node:util';
 
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { examplesUnder } from '../clients/applications.ts';
 import { installPackages } from '../clients/install.ts';
 import { withoutLinux, withoutProgram } from '../support/skips.ts';
+import { readCodeBlocks } from './runbooks/manual.ts';
 import { patientTiming } from './wait-timeout.ts';
 
 const skip = withoutLinux || withoutProgram('npm');
@@ -19,9 +19,7 @@ test("the manual's cache provider lets TypeORM cache a query of over 4 KiB", { s
   const source = join(import.meta.dirname, '../clients/typeorm');
   const folder = join(import.meta.dirname, '../../node_modules/.cache/clients/typeorm');
   await installPackages('node', 'pinned', { source, folder });
-  const example =
-    examplesUnder('Long cache keys', '../guides/compatible-packages.md')[0] ??
-    assert.fail('the page has no example');
+  const [example = ''] = readCodeBlocks('../examples/typeorm-cache.md', 'A query cache for TypeORM', 1, 'js');
   const template = await readFile(join(source, 'query-cache.mjs.in'), 'utf8');
   const program = join(folder, 'query-cache.mjs');
   await writeFile(

@@ -8,6 +8,14 @@
  *
  * Such a gate lives for one release. The next release raises `baseLevel`, and deletes the gate. That is safe because a level never changes
  * the meaning of stored data.
+ *
+ * Use the level for anything that is stored, or that all members must understand. Trailing fields that older nodes ignore need none. There
+ * are three other ways to learn what a peer supports:
+ *
+ * - A flag or a trailing field in the heartbeat reply, such as `MasterView.lag`, suits a feature that two nodes can use without the others.
+ *   Only bit 8 of the first byte of flags is free, and 0.12.0 always sets it.
+ * - The protocol version (`protocolRangeAt`) governs the messages of the handshake itself.
+ * - The name of a forwarded service, such as `updatesService`, governs the format of its requests. A peer declines a name that it does not know.
  */
 
 /** The lowest level that any release has stored. */

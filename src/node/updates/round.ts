@@ -16,6 +16,9 @@
  *
  * A version whose accept missed its quorum may still be chosen. So the next round looks for that version in the base's history (P4,
  * core/record/history.ts). If it finds the version, it reports the original outcomes instead of applying the updates again.
+ *
+ * A slow update function does not use up the time in which a transaction must commit. On the fast path, the round takes a new ballot after
+ * each time slice. After a prepare phase, it keeps the function's result, and prepares again, once.
  */
 
 import { assert, errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
