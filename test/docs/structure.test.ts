@@ -9,9 +9,14 @@ const repository = new URL('../../', import.meta.url);
 const index = 'docs/README.md';
 const pathPagesMax = 8;
 const pathWordsMax = 12_000;
+const manualWordsMax = 68_000;
 
 function readPage(page: string): string {
   return readFileSync(new URL(page, repository), 'utf8');
+}
+
+function countWords(pages: readonly string[]): number {
+  return pages.flatMap((page) => readPage(page).trim().split(/\s+/)).length;
 }
 
 /** The text below a second-level heading, with its subsections. */
@@ -37,8 +42,16 @@ test('the reading path leads from the README to production in at most eight page
 });
 
 test('the reading path has at most 12,000 words, including its code and tables', () => {
-  const wordCount = readingPath.flatMap((page) => readPage(page).trim().split(/\s+/)).length;
+  const wordCount = countWords(readingPath);
   assert.ok(wordCount <= pathWordsMax, `the path has ${wordCount} words: move details to a page for look-up`);
+});
+
+test('docs/ and the README have under 68,000 words, including their code and tables', () => {
+  const wordCount = countWords(['README.md', ...globSync('docs/**/*.md', { cwd: repository })]);
+  assert.ok(
+    wordCount < manualWordsMax,
+    `the manual has ${wordCount} words: drop a topic or a repetition, but do not compress sentences`,
+  );
 });
 
 test('every page is listed once: on the reading path, for look-up, or for contributors', () => {
