@@ -38,6 +38,11 @@ const session = 'x'.repeat(smallValueBytes);
 const fillSessions = filledBy(usualKeys, (redis, numbers) =>
   Promise.all(numbers.map((number) => redis.setex(`${regionalPrefix}${number}`, 3_600, session))),
 );
+const largeValue = 'x'.repeat(100_000);
+/** Overwrites a few keys with 700 MB. A log without history recycles its files only after such garbage has been compacted. */
+const fillLog = filledBy(7_000, async (redis, numbers) => {
+  for (const number of numbers) await redis.set(`large:${number % 100}`, largeValue);
+});
 const ownConnection = { limiter: 'MULTI', hasLimiterConnection: true } as const;
 
 export const comparisons: Readonly<Record<string, Comparison>> = {
@@ -103,9 +108,10 @@ export const comparisons: Readonly<Record<string, Comparison>> = {
   history: {
     shapes: ['one of three nodes'],
     settings: [{ name: 'no history', cluster: { historyHours: 0 } }],
-    // Without a history, the log recycles files only after its first compactions.
-    effort: { rounds: 6, warmUpRounds: 3, seconds: 8 },
-    loads: { 'SET of 1,000 bytes': generated(puts, { pipeline: 4, valueBytes: 1_000 }) },
+    effort: { rounds: 8, warmUpRounds: 2, seconds: 6 },
+    loads: {
+      'SET of 1,000 bytes': { ...generated(puts, { pipeline: 4, valueBytes: 1_000 }), prepare: fillLog },
+    },
   },
   undo: {
     shapes: ['one of three nodes'],

@@ -13,14 +13,14 @@ import { hostOf } from './sweep-load.ts';
 
 const database = 3;
 const recoveredKeysMax = 5_000;
-const [otherKeys, otherValue] = [50_000, 'v'.repeat(1_000)];
+const [otherKeys, otherValue] = [50_000, 'v'.repeat(4_000)];
 /** Exceeds the clocks' skew, so that the instant lies between the two sets of writes. */
 const pauseMs = 1_000;
 
 /** After the instant, about 1 GB is written to database 0, under the keys that `nameKey` gives. */
 export function recovery(nameKey: (number: number) => string): Load {
   const instants = new WeakMap<Target, string>();
-  const writeOtherKeys = filledBy(1_000_000, (redis, numbers) =>
+  const writeOtherKeys = filledBy(250_000, (redis, numbers) =>
     Promise.all(numbers.map((number) => redis.set(nameKey(number % otherKeys), otherValue))),
   );
   return {

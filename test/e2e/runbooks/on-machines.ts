@@ -65,7 +65,9 @@ export class MachineRunbook {
     await eventually(() => machines.run(admin, put));
     assert.equal(await machines.run('store-1', 'find /root -name admin.env -o -name store-1.key'), '');
     const [putGreeting = ''] = lines(put);
-    assert.equal(await machines.run(admin, putGreeting.replace('put greeting hello', 'keys')), '');
+    // A new cluster takes writes a moment before enough of its replicas are in sync for a listing.
+    const listKeys = putGreeting.replace('put greeting hello', 'keys');
+    assert.equal(await eventually(() => machines.run(admin, listKeys)), '');
     await machines.run(admin, putGreeting);
     assert.equal(await this.#app.read('store-3', 'greeting'), 'hello');
     await this.#waitForLog('store-1', /master\.changed/);
