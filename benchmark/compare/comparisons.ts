@@ -30,6 +30,11 @@ const http = { dialog: storeHttp.dialog };
 const pipelined = { connections: 1, pipeline: 100, keys: 1_000 };
 const oneKeyScript = `EVAL "return redis.call('INCR', KEYS[1])" 1`;
 const twoKeyScript = `EVAL "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])" 2`;
+const addHashes = `for i = 1, 1000 do redis.call('HSET', 'job:' .. i, 'data', i) end`;
+/** Like BullMQ's `clean`, which also deletes five keys that most jobs lack. It is too wide for a direct commit. */
+const deleteHashes = `for i = 1, 1000 do
+  for _, suffix in ipairs({ '', ':a', ':b', ':c', ':d', ':e' }) do redis.call('DEL', 'job:' .. i .. suffix) end
+end`;
 const members = 1_000_000;
 const fillSortedSet = filledBy(members, (redis, numbers) =>
   redis.zadd('long', ...numbers.flatMap((number) => [number, number])),
@@ -101,6 +106,9 @@ export const comparisons: Readonly<Record<string, Comparison>> = {
       'three-key script': generated(threeKeyScripts, { connections: 32 }),
       'MSET of 10': msets({ width: 10, callers: 16 }),
       'lone MSET of 100': msets({ width: 100, callers: 1 }),
+      'script on 6,000 keys': swept(async ({ redis }) => {
+        for (const script of [addHashes, deleteHashes]) await redis.eval(script, 0);
+      }),
       'web request': web(),
       'BullMQ job outside key groups': jobs('shop'),
     },
