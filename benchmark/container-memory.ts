@@ -61,9 +61,9 @@ try {
     setTimeout(() => end.abort(), Number(options.seconds) * 1_000).unref();
     const signal = AbortSignal.any([end.signal, interruption.signal]);
     setMaxListeners(0, signal);
-    if (burst.freezesReplica === true) nodes.at(-1)?.signal('SIGSTOP');
+    if (burst.freezesReplica === true) nodes.at(-1)?.child.kill('SIGSTOP');
     const successCount = await sendBurst(port, burst, signal);
-    nodes.at(-1)?.signal('SIGCONT');
+    nodes.at(-1)?.child.kill('SIGCONT');
     interruption.signal.throwIfAborted();
     const endedAtMs = performance.now();
     const isDrained =

@@ -1,12 +1,10 @@
 /** A node of the built package in a memory cgroup of its own, under cgroup v1 or v2. */
 
-import { spawn, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 import type { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { serveArgs } from '../../test/e2e/serve-process.ts';
+import { serveArgs, ServeProcess } from '../../test/e2e/serve-process.ts';
 
 /** The sources would need more memory than the package, to strip their types. */
 const program = join(import.meta.dirname, '../../dist/cli/main.js');
@@ -17,11 +15,8 @@ export function findOwnCgroup(): string | undefined {
   return path === undefined ? undefined : join('/sys/fs/cgroup/memory', path);
 }
 
-export class LimitedNode {
-  log = '';
+export class LimitedNode extends ServeProcess {
   readonly #cgroup: string;
-  readonly #child: ChildProcess;
-  readonly #closed: Promise<unknown>;
 
   /** Creates a cgroup below `parent`, and starts the node in it. The caller must call `remove`. */
   constructor(
@@ -30,7 +25,7 @@ export class LimitedNode {
     limit: { readonly parent: string; readonly bytes: number },
   ) {
     if (!existsSync(program)) throw new Error('run "npm run build" first');
-    const cgroup = (this.#cgroup = mkdtempSync(join(limit.parent, 'mini-dynamo-')));
+    const cgroup = mkdtempSync(join(limit.parent, 'mini-dynamo-'));
     const has = (file: string): boolean => existsSync(join(cgroup, file));
     const limitFile = ['memory.max', 'memory.limit_in_bytes'].find(has);
     if (limitFile === undefined) {
@@ -40,39 +35,24 @@ export class LimitedNode {
     writeFileSync(join(cgroup, limitFile), String(limit.bytes));
     for (const file of ['memory.swap.max', 'memory.swappiness'].filter(has))
       writeFileSync(join(cgroup, file), '0');
-    const serve = serveArgs(cluster, id);
-    const enter = 'echo $$ > "$0/cgroup.procs"; exec "$@"';
-    // In a session of its own, the node does not share its CPU time with the load generator.
-    this.#child = spawn('sh', ['-ec', enter, cgroup, process.execPath, program, ...serve], {
-      detached: true,
-    });
-    for (const stream of [this.#child.stdout, this.#child.stderr])
-      stream?.setEncoding('utf8').on('data', (text: string) => (this.log += text));
-    this.#closed = once(this.#child, 'close');
-  }
-
-  get isRunning(): boolean {
-    return this.#child.exitCode === null && this.#child.signalCode === null;
+    const prefix = ['sh', '-ec', 'echo $$ > "$0/cgroup.procs"; exec "$@"', cgroup];
+    super(serveArgs(cluster, id), { main: program, prefix, detached: true });
+    this.#cgroup = cgroup;
   }
 
   /** The peak resident memory since the last call, which includes the program's shared pages; undefined if the node has exited. */
   takePeakBytes(): number | undefined {
     if (!this.isRunning) return undefined;
-    const { pid } = this.#child;
+    const { pid } = this.child;
     const kibibytes = /^VmHWM:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
     if (kibibytes === undefined) return undefined;
     writeFileSync(`/proc/${pid}/clear_refs`, '5');
     return Number(kibibytes) * 1024;
   }
 
-  signal(name: NodeJS.Signals): void {
-    this.#child.kill(name);
-  }
-
   /** Kills the node, and removes its cgroup. */
   async remove(): Promise<void> {
-    this.signal('SIGKILL');
-    await this.#closed;
+    await this.end('SIGKILL');
     rmdirSync(this.#cgroup);
   }
 }

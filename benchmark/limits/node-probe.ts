@@ -1,4 +1,4 @@
-/** Preloaded into the node that a benchmark measures. It samples memory and times the event loop. On SIGUSR2 it prints one report. */
+/** Preloaded into the node that a benchmark measures. It samples memory and times the event loop. Asked over IPC, it sends one report. */
 
 import { getHeapStatistics } from 'node:v8';
 
@@ -26,8 +26,8 @@ setInterval(() => {
   lastCpuMs = cpuMs;
 }, tickMs).unref();
 
-process.on('SIGUSR2', () => {
-  console.error(`probe: ${JSON.stringify(peaks)}`);
+process.on('message', () => {
+  process.send?.(peaks);
   peaks = none;
 });
 

@@ -1,13 +1,10 @@
 /** A cluster of one real node with a small heap, and with node-probe.ts preloaded. */
 
-import assert from 'node:assert/strict';
 import { connect } from 'node:net';
-import { createInterface } from 'node:readline';
 
 import { chooseHeapOptions } from '../../src/program/semi-space.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { startCommand } from '../../test/e2e/run-command.ts';
-import { serveArgs } from '../../test/e2e/serve-process.ts';
+import { serveArgs, ServeProcess } from '../../test/e2e/serve-process.ts';
 import { patientTiming } from '../../test/e2e/wait-timeout.ts';
 import { multibulk } from './loads.ts';
 import type { ProbeReport } from './node-probe.ts';
@@ -18,8 +15,6 @@ export interface SmallNode {
   report(): Promise<ProbeReport>;
 }
 
-const boundMs = 3 * 3_600_000;
-
 /** Starts the node, passes it to `use` once it is ready, and then removes it. */
 export async function withSmallNode(
   heapMebibytes: number,
@@ -27,30 +22,14 @@ export async function withSmallNode(
 ): Promise<void> {
   const settings = { n: 1, r: 1, w: 1, groups: ['{}'], durability: 'never', timing: patientTiming };
   const cluster = await TemporaryCluster.create({ nodes: 1, settings });
-  const nodeOptions = [
-    ...chooseHeapOptions(1).flags,
-    `--max-old-space-size=${heapMebibytes}`,
-    `--import=${import.meta.resolve('./node-probe.ts')}`,
-  ];
-  const { child, result } = startCommand(serveArgs(cluster, 'n1'), { nodeOptions, boundMs });
-  const kill = (): boolean => child.kill('SIGKILL');
-  process.once('exit', kill);
-  const lines = createInterface(child.stderr ?? assert.fail())[Symbol.asyncIterator]();
-  const report = async (): Promise<ProbeReport> => {
-    child.kill('SIGUSR2');
-    for (let line = await lines.next(); line.done !== true; line = await lines.next()) {
-      const json = /probe: (\{.*)/.exec(line.value)?.[1];
-      if (json !== undefined) return JSON.parse(json) as ProbeReport;
-    }
-    throw new Error(`the node has died: ${(await result).stderr.slice(-2_000)}`);
-  };
   try {
+    await using node = new ServeProcess(serveArgs(cluster, 'n1'), {
+      nodeOptions: [...chooseHeapOptions(1).flags, `--max-old-space-size=${heapMebibytes}`],
+      probe: import.meta.resolve('./node-probe.ts'),
+    });
     await cluster.waitUntilSettled();
-    await use({ port: cluster.node('n1').address.port, report });
+    await use({ port: cluster.node('n1').address.port, report: () => node.askProbe() });
   } finally {
-    process.off('exit', kill);
-    kill();
-    await result;
     await cluster.remove();
   }
 }

@@ -7,8 +7,7 @@
  *   u1…u3    the follower region, if there is one
  */
 
-import { execFile, execFileSync, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
+import { execFile, execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -24,7 +23,7 @@ import { waitUntilSettled } from '../../src/testing/cluster-readiness.ts';
 import { FaultNetwork } from '../../test/e2e/faults/fault-network.ts';
 import { RedisConnections, type RedisAccess } from '../../test/e2e/faults/redis-connections.ts';
 import { mainPath, runCommand, startCommand } from '../../test/e2e/run-command.ts';
-import { spawnNode } from '../../test/e2e/serve-process.ts';
+import { ServeProcess } from '../../test/e2e/serve-process.ts';
 import { until } from '../../test/support/wait.ts';
 import type { StatusRun } from './status-verdict.ts';
 
@@ -72,7 +71,7 @@ export class SickCluster {
   readonly exits: string[] = [];
   readonly access: RedisAccess;
   readonly #plan: ClusterPlan;
-  readonly #processes = new Map<string, ChildProcess>();
+  readonly #processes = new Map<string, ServeProcess>();
   readonly #sentinel: RedisConnections;
   /** The administrator's `name:password`, if the cluster has users. */
   #admin: string | undefined;
@@ -134,14 +133,14 @@ export class SickCluster {
       '--data-dir',
       join(this.folderOf(id), 'data'),
     ];
-    const child = spawnNode([...serve, '--sentinel-listen', `:${sentinelPort}`], {
+    const node = new ServeProcess([...serve, '--sentinel-listen', `:${sentinelPort}`], {
       logPath: join(logFolder, `${id}.log`),
       prefix: this.network.commandOf(id),
       main: earlier?.ids.includes(id) === true ? earlier.main : mainPath,
       env: id === sickId ? { LD_PRELOAD: diskLibrary, SICK_DISK_FLAGS: this.flagFolder } : {},
     });
-    this.#processes.set(id, child);
-    child.once('exit', (code, signal) => {
+    this.#processes.set(id, node);
+    node.child.once('exit', (code, signal) => {
       this.#processes.delete(id);
       if (signal === 'SIGKILL') return;
       this.exits.push(`${id}: ${code ?? signal}`);
@@ -155,14 +154,14 @@ export class SickCluster {
   }
 
   async kill(id: string): Promise<void> {
-    const child = this.#processes.get(id);
+    const node = this.#processes.get(id);
     this.signal(id, 'SIGKILL');
-    if (child !== undefined) await once(child, 'exit');
+    await node?.ended;
   }
 
   /** The ids of a node's main process and of its workers; none if it is not running. */
   listProcesses(id: string): readonly number[] {
-    const pid = this.#processes.get(id)?.pid;
+    const pid = this.#processes.get(id)?.child.pid;
     if (pid === undefined) return [];
     const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? [];
     return [pid, ...children.map(Number)];

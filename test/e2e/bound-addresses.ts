@@ -19,7 +19,7 @@ import {
   skippedExitCode,
 } from './faults/network-namespace.ts';
 import { repositoryRoot } from './run-command.ts';
-import { LoggedCommand } from './logged-command.ts';
+import { ServeProcess } from './serve-process.ts';
 
 const port = 9001;
 
@@ -46,7 +46,7 @@ async function bindOwnName(folder: string): Promise<void> {
   execFileSync('mount', ['--bind', hosts, '/etc/hosts']);
   const nodes = ['store-1', 'store-2'].map((id) => ({ id, addr: `${id}:${port}` }));
   writeFileSync(config, JSON.stringify({ nodes, n: 2, r: 1, w: 2 }));
-  await using node = new LoggedCommand([
+  await using node = new ServeProcess([
     'serve',
     '--id',
     'store-2',
@@ -65,7 +65,7 @@ async function bindAsImage(folder: string): Promise<void> {
     arg === '/data' ? join(folder, 'image') : arg,
   );
   const checkServes = async (hosts: readonly string[]): Promise<void> => {
-    await using node = new LoggedCommand(args);
+    await using node = new ServeProcess(args);
     await node.waitForLog(/node\.started/);
     for (const host of hosts)
       await node.waitUntil(async () => (await checkHealth({ host, port })).kind === 'ok');

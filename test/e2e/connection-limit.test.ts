@@ -7,8 +7,8 @@ import { test } from 'node:test';
 
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { until } from '../support/wait.ts';
-import { repositoryRoot, startCommand } from './run-command.ts';
-import { serveArgs } from './serve-process.ts';
+import { repositoryRoot } from './run-command.ts';
+import { serveArgs, ServeProcess } from './serve-process.ts';
 
 const limitsUrl = new URL('../../src/platform/network-limits.ts', import.meta.url).href;
 /** With no room at all, and nothing old enough to evict, every connection enters the reserve. */
@@ -20,12 +20,11 @@ const fixture = (name: string): string => join(repositoryRoot, 'test', 'fixtures
 test('at the connection limit, peers connect and probes get through TLS, but clients do not', async (context) => {
   const tls = { ca: fixture('ca.crt'), cert: fixture('node.crt'), key: fixture('node.key') };
   const cluster = await TemporaryCluster.create({ nodes: 2, settings: { tls, n: 2, r: 2, w: 2 } });
-  const servers = ['n1', 'n2'].map((id) =>
-    startCommand(serveArgs(cluster, id), { nodeOptions, runsSources: true }),
+  const servers = ['n1', 'n2'].map(
+    (id) => new ServeProcess(serveArgs(cluster, id), { nodeOptions, env: { NODE_OPTIONS: '' } }),
   );
   context.after(async () => {
-    for (const { child } of servers) child.kill('SIGKILL');
-    await Promise.all(servers.map(({ result }) => result));
+    await Promise.all(servers.map((server) => server.end('SIGKILL')));
     await cluster.remove();
   });
   const { host, port } = cluster.node('n1').address;

@@ -1,8 +1,6 @@
 /** The console on real nodes as they are deployed: in two regions, and behind TLS and the proxy. In a real browser. */
 
 import assert from 'node:assert/strict';
-import type { ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,7 +15,7 @@ import { openPage, startBrowser, withoutBrowser } from './browser.ts';
 import { ConsoleSteps } from './console-steps.ts';
 import { Haproxy } from './failover/init-proxy.ts';
 import { runCommand } from './run-command.ts';
-import { spawnNode } from './serve-process.ts';
+import { ServeProcess } from './serve-process.ts';
 import { linkRegions, runCli, startRegion } from './small-region.ts';
 
 describe('the console in a deployment', { skip: withoutBrowser() }, () => {
@@ -105,17 +103,16 @@ describe('the console in a deployment', { skip: withoutBrowser() }, () => {
         ...ports.map((port, at) => `n${at + 1}=127.0.0.1:${port}`),
       ]);
       assert.equal(init.code, 0, init.stderr);
-      const nodes = new Map<string, ChildProcess>();
+      const nodes = new Map<string, ServeProcess>();
       for (const id of ['n1', 'n2', 'n3']) {
-        const place = { cwd: join(folder, id), logPath: join(folder, id, 'log') };
-        nodes.set(id, spawnNode(['serve', '--id', id, '--config', 'nodes.json'], place));
+        nodes.set(
+          id,
+          new ServeProcess(['serve', '--id', id, '--config', 'nodes.json'], { cwd: join(folder, id) }),
+        );
       }
       const proxy = new Haproxy({ clusterFolder: folder, caPath: join(folder, 'ca.crt'), port: proxyPort });
       t.after(async () => {
-        await Promise.all([
-          proxy.program.end(),
-          ...[...nodes.values()].flatMap((node) => (node.kill('SIGKILL') ? once(node, 'exit') : [])),
-        ]);
+        await Promise.all([proxy.program.end(), ...nodes.values().map((node) => node.end('SIGKILL'))]);
         rmSync(folder, { recursive: true, force: true });
       });
       await proxy.waitForMaster();
@@ -143,9 +140,9 @@ describe('the console in a deployment', { skip: withoutBrowser() }, () => {
         await user.says('#panel td', 'first');
       }
 
-      nodes.get('n1')?.kill('SIGSTOP');
+      nodes.get('n1')?.child.kill('SIGSTOP');
       await direct.says('#panel [role=status]', /^Not listening to \*: the node is silent/);
-      nodes.get('n1')?.kill('SIGCONT');
+      nodes.get('n1')?.child.kill('SIGCONT');
       await direct.says('#panel [role=status]', /^Listening to \*\. Messages before .* may be missing/);
 
       await proxied.button('Log out').click();

@@ -7,12 +7,10 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 
 import { checkReadiness } from '../../src/program/api-client/health-check.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
-import { runCommand, startCommand } from './run-command.ts';
-import { serveArgs } from './serve-process.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
+import { runCommand } from './run-command.ts';
+import { serveArgs, ServeProcess } from './serve-process.ts';
 
 test('up prints the command that joins a listed node, and more workers or partitions are refused', async (t) => {
   const cluster = await TemporaryCluster.create({ nodes: 2, settings: { n: 2, r: 1, w: 2 } });
@@ -64,11 +62,11 @@ test('a listed node joins as it advises, and the longer list restores a backup o
   const advice = /move its data directory away, start it with "mini-dynamo serve --id n3 --join ([^"]+)"/;
   const [, seed = ''] = advice.exec(listed.stdout + listed.stderr) ?? assert.fail(listed.stderr);
   await rm(folder, { recursive: true });
-  const joined = startCommand([...args, '--join', seed]);
-  t.after(() => joined.child.kill('SIGKILL'));
+  const joined = new ServeProcess([...args, '--join', seed]);
+  t.after(() => joined.end('SIGKILL'));
   const isReady = async (): Promise<boolean> =>
     (await checkReadiness({ host: '127.0.0.1', port: port ?? 0 })).kind === 'ok';
-  assert.ok(await waitUntil(isReady, { timeoutMs: waitTimeoutMs }));
+  await joined.waitUntil(isReady);
 
   const run = async (...words: readonly string[]): Promise<void> => {
     const { code, stderr } = await runCommand([...words, '--config', configPath]);

@@ -7,7 +7,6 @@
 
 import assert from 'node:assert/strict';
 import { execFile, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -25,7 +24,7 @@ import { waitUntil } from '../../src/program/wait-until.ts';
 import { until } from '../support/wait.ts';
 import { injectIntoSyncs } from './inject-into-syncs.ts';
 import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
-import { serveArgs, serveNode, spawnNode } from './serve-process.ts';
+import { serveArgs, serveNode, ServeProcess } from './serve-process.ts';
 import { mountSmallDisk } from './small-disk.ts';
 
 const run = promisify(execFile);
@@ -65,8 +64,7 @@ test('a full disk refuses writes, serves reads, says so, and recovers when there
   assert.ok(well, 'there is space, but the node still calls itself unwell');
 
   // What was acknowledged around the full disk is there after a power cut, too.
-  n1.child.kill('SIGKILL');
-  await n1.ended;
+  await n1.end('SIGKILL');
   await serveNode(cluster, 'n1');
   await expectRead(client, 'after', 'space');
   for (const [key, value] of acknowledged) await expectRead(client, key, value);
@@ -81,8 +79,7 @@ test('a node that was killed on a disk without a free byte starts, says that it 
   let node = await serveNode(cluster, 'n1');
   const { acknowledged } = await writeUntilRefused(client);
   for (let attempt = 1; attempt <= 3; attempt++) {
-    node.child.kill('SIGKILL');
-    await node.ended;
+    await node.end('SIGKILL');
     // Another program takes what is left.
     await writeFile(join(disk, `other-${attempt}`), Buffer.alloc(8 * 1024 * kibibyte)).catch(() => undefined);
     node = await serveNode(cluster, 'n1');
@@ -140,15 +137,9 @@ test('a node whose log lies on a full disk starts, serves and stops as any other
   if (!existsSync('/dev/full')) return context.skip(unsupported('there is no /dev/full'));
   const cluster = await TemporaryCluster.create({ nodes: 1, settings: alone });
   context.after(() => cluster.remove());
-  const child = spawnNode(serveArgs(cluster, 'n1'), { logPath: '/dev/full' });
-  const ended = once(child, 'exit');
-  const client = cluster.client('n1');
-  const stored = await waitUntil(async () => hasStatus(await client.put('a', 'kept'), 204), {
-    timeoutMs: waitTimeoutMs,
-  });
-  assert.ok(stored, `the node does not serve (exit code ${child.exitCode})`);
-  child.kill('SIGTERM');
-  assert.deepEqual(await ended, [0, null]);
+  const node = new ServeProcess(serveArgs(cluster, 'n1'), { logPath: '/dev/full' });
+  await node.waitUntil(async () => hasStatus(await cluster.client('n1').put('a', 'kept'), 204));
+  assert.equal((await node.end('SIGTERM')).code, 0);
 });
 
 test(

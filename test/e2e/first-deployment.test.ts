@@ -16,8 +16,8 @@ import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { multibulk } from '../support/redis/test-harness.ts';
 import { unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
 import { skippedExitCode } from './faults/network-namespace.ts';
-import { LoggedCommand } from './logged-command.ts';
 import { runCommand } from './run-command.ts';
+import { ServeProcess } from './serve-process.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 
 async function createFolder(context: TestContext): Promise<string> {
@@ -26,12 +26,12 @@ async function createFolder(context: TestContext): Promise<string> {
   return folder;
 }
 
-function serveAlone(dataDirectory: string): LoggedCommand {
-  return new LoggedCommand(['serve', '--listen', '127.0.0.1:0', '--data-dir', dataDirectory]);
+function serveAlone(dataDirectory: string): ServeProcess {
+  return new ServeProcess(['serve', '--listen', '127.0.0.1:0', '--data-dir', dataDirectory]);
 }
 
 /** Waits until the node is ready, and returns the address that it has bound. */
-async function waitForAddress(node: LoggedCommand): Promise<string> {
+async function waitForAddress(node: ServeProcess): Promise<string> {
   await node.waitForLog(/node\.ready/);
   return /bound="?([\d.:]+)/.exec(node.log)?.[1] ?? assert.fail(node.log);
 }
@@ -59,7 +59,7 @@ test("every worker reports Redis's files, and the log names the import once, wit
   const data = await createFolder(context);
   await writeFile(join(data, 'dump.rdb'), '');
   const [port = 0] = await findFreePorts(1);
-  await using node = new LoggedCommand([
+  await using node = new ServeProcess([
     'serve',
     '--listen',
     `127.0.0.1:${port}`,

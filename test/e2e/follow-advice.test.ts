@@ -14,7 +14,8 @@ import { pinnedRedisFolder } from '../../scripts/test/environment.mjs';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { temporaryFolder } from '../support/frontends/stored-node.ts';
 import { withoutReferenceRedis } from '../support/redis/reference-redis.ts';
-import { mainPath, startCommand } from './run-command.ts';
+import { mainPath } from './run-command.ts';
+import { ServeProcess } from './serve-process.ts';
 import { followUntilCaughtUp } from './run-follow.ts';
 import { eventually } from '../support/wait.ts';
 
@@ -49,18 +50,6 @@ async function startSource(stack: AsyncDisposableStack): Promise<string> {
     .incr('visits')
     .exec();
   return address;
-}
-
-/** The node keeps the timing from `init`, since a cache evicts only keys older than three request timeouts. So the test retries requests. */
-function startNode(stack: AsyncDisposableStack, folder: string): void {
-  const { child, result } = startCommand(
-    ['serve', '--id', 'n1', '--config', 'n1/nodes.json', '--data-dir', 'data'],
-    { cwd: folder },
-  );
-  stack.defer(async () => {
-    child.kill('SIGKILL');
-    await result;
-  });
 }
 
 async function checkWorkers(connection: Redis): Promise<void> {
@@ -109,7 +98,12 @@ test("after the plan's advice, app has what it had on Redis, and is no admin", {
   assert.equal(settings.length, 2, plan);
 
   await runShell(init, folder);
-  startNode(stack, folder);
+  // The node keeps the timing from `init`, since a cache evicts only keys older than three request timeouts. So the test retries requests.
+  stack.use(
+    new ServeProcess(['serve', '--id', 'n1', '--config', 'n1/nodes.json', '--data-dir', 'data'], {
+      cwd: folder,
+    }),
+  );
   const login = { username: 'app', password: read('app.token'), tls: { ca: read('ca.crt') } };
   const app = new Redis(port, '127.0.0.1', { ...login, maxRetriesPerRequest: null }).on(
     'error',

@@ -5,7 +5,6 @@
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
@@ -14,9 +13,8 @@ import { formatAddress } from '../../src/program/address.ts';
 import { formatStatus, hasStatus } from '../../src/program/api-client/key-client.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { unsupported, withoutLinux, withoutProgram } from '../support/skips.ts';
-import { until } from '../support/wait.ts';
 import { injectIntoSyncs } from './inject-into-syncs.ts';
-import { serveArgs, serveNode, spawnNode } from './serve-process.ts';
+import { serveArgs, serveNode, ServeProcess } from './serve-process.ts';
 import { patientTiming } from './wait-timeout.ts';
 
 /** With these options, strace prints each call on one line when it has succeeded, with the path of its file descriptor. */
@@ -89,23 +87,18 @@ test(
 
 /** Runs the node under strace, writes the values one after another, and resolves to the calls in the order in which they returned. */
 async function traceWrites(cluster: TemporaryCluster): Promise<readonly SystemCall[]> {
-  const [tracePath, logPath] = [join(cluster.folder, 'trace'), join(cluster.folder, 'output')];
-  const strace = spawnNode(serveArgs(cluster, 'n1'), {
-    logPath,
+  const tracePath = join(cluster.folder, 'trace');
+  const strace = new ServeProcess(serveArgs(cluster, 'n1'), {
     prefix: ['strace', ...straceOptions, '-o', tracePath],
   });
-  const exited = once(strace, 'exit');
-  await until(async () => {
-    assert.equal(strace.exitCode, null, await readFile(logPath, 'utf8'));
-    return hasStatus(await cluster.client('n1').request('GET', '/ready'), 200);
-  });
+  await strace.waitUntil(async () => hasStatus(await cluster.client('n1').request('GET', '/ready'), 200));
   for (const [index, body] of values.entries()) {
     const url = `http://${formatAddress(cluster.node('n1').address)}/kv/key-${index}`;
     assert.equal((await fetch(url, { method: 'PUT', body })).status, 204);
   }
   // A clean stop lets the last reply's call return, and strace completes its file when the node has exited.
   await cluster.stop('n1');
-  await exited;
+  await strace.ended;
   const trace = await readFile(tracePath, 'latin1');
   return Array.from(trace.matchAll(/^\d+ +(\w+)\(\d+<(.*?)>.*$/gm), ([line, name = '', path = '']) => ({
     name,

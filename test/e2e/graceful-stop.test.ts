@@ -62,8 +62,7 @@ test('a clean stop leaves a checkpoint, and the next start loads it', { skip: wi
   assert.ok(snapshotBytes > snapshotBytesBefore, 'the stop before this start wrote no checkpoint');
   const record = await cluster.client('n1').fetchLocalRecord('under-way-1');
   assert.equal(record.kind, 'value');
-  n1.child.kill('SIGINT');
-  const { code, stderr } = await n1.ended;
+  const { code, stderr } = await n1.end('SIGINT');
   assert.equal(code, 0, stderr);
   assert.doesNotMatch(stderr, /checkpoint\.rejected/);
 });
@@ -74,8 +73,7 @@ test(
   async () => {
     const n1 = await serveNode(cluster, 'n1');
     const write = await halfSentPut('never-finished');
-    n1.child.kill('SIGTERM');
-    const { code, stderr } = await n1.ended;
+    const { code, stderr } = await n1.end('SIGTERM');
     assert.equal(code, 0, stderr);
     write.abandon();
   },
@@ -88,8 +86,7 @@ test('a second signal stops the process at once', { skip: withoutPosix }, async 
   await waitUntil(async () => (await cluster.client('n1').get('any')).kind === 'unreachable', {
     timeoutMs: waitTimeoutMs,
   });
-  n1.child.kill('SIGTERM');
-  const { code, stderr } = await n1.ended;
+  const { code, stderr } = await n1.end('SIGTERM');
   // A stop that runs its course exits with 0, or logs that it took too long.
   assert.equal(code, 1);
   assert.doesNotMatch(stderr, /node\.stop_too_slow/);

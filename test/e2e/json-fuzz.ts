@@ -11,9 +11,7 @@ import { parseArgs } from 'node:util';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { SimRandom } from '../../src/sim/kernel/sim-random.ts';
 import { findMismatch, type ApiDocument } from '../support/frontends/openapi-conformance.ts';
-import { until } from '../support/wait.ts';
-import { startCommand } from './run-command.ts';
-import { serveArgs } from './serve-process.ts';
+import { serveArgs, ServeProcess } from './serve-process.ts';
 
 /** The subset of JSON Schema that is used to generate request bodies. */
 interface Shape {
@@ -124,7 +122,7 @@ class BodyWriter {
 export async function withSmallHeap(work: (url: string) => Promise<void>): Promise<void> {
   const settings = { n: 1, r: 1, w: 1, groups: ['{}'], timing: { requestTimeoutMs: 60_000 } };
   const cluster = await TemporaryCluster.create({ nodes: 1, settings });
-  const { child, result } = startCommand(serveArgs(cluster, 'n1'), {
+  const node = new ServeProcess(serveArgs(cluster, 'n1'), {
     nodeOptions: [`--max-old-space-size=${heapMebibytes}`],
   });
   const url = `http://127.0.0.1:${cluster.node('n1').address.port}`;
@@ -134,18 +132,16 @@ export async function withSmallHeap(work: (url: string) => Promise<void>): Promi
       () => false,
     );
   try {
-    await until(isReady);
+    await node.waitUntil(isReady);
     await work(url);
-    await until(isReady);
+    await node.waitUntil(isReady);
   } catch (cause) {
-    child.kill('SIGKILL');
-    const { stdout, stderr } = await result;
+    const { stdout, stderr } = await node.end('SIGKILL');
     throw new Error(`${String(cause)}\nThe node wrote:\n${stdout.slice(-1_000)}${stderr.slice(0, 2_000)}`, {
       cause,
     });
   } finally {
-    child.kill('SIGKILL');
-    await result;
+    await node.end('SIGKILL');
     await cluster.remove();
   }
 }

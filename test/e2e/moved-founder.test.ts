@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
 import { temporaryFolder } from '../support/frontends/stored-node.ts';
 import { until } from '../support/wait.ts';
-import { startCommand } from './run-command.ts';
+import { ServeProcess } from './serve-process.ts';
 
 async function untilRingHas(node: string, address: string): Promise<void> {
   const readRing = async (): Promise<string> => await (await fetch(`http://${node}/ring`)).text();
@@ -19,15 +19,8 @@ test("a joined node hands out a founder's new address", async (t) => {
   const folder = await temporaryFolder(t);
   const [former = '', moved = '', joined = ''] = (await findFreePorts(3)).map((port) => `127.0.0.1:${port}`);
   const config = join(folder, 'nodes.json');
-  const serve = (id: string, ...options: readonly string[]): AsyncDisposable => {
-    const { child, result } = startCommand(['serve', '--id', id, '--data-dir', join(folder, id), ...options]);
-    return {
-      async [Symbol.asyncDispose]() {
-        child.kill('SIGKILL');
-        await result;
-      },
-    };
-  };
+  const serve = (id: string, ...options: readonly string[]): ServeProcess =>
+    new ServeProcess(['serve', '--id', id, '--data-dir', join(folder, id), ...options]);
   for (const addr of [former, moved]) {
     await writeFile(config, JSON.stringify({ n: 1, r: 1, w: 1, nodes: [{ id: 'n1', addr }] }));
     await using nodes = new AsyncDisposableStack();

@@ -11,7 +11,7 @@ import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../src/program/wait-until.ts';
 import { until } from '../support/wait.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
-import { startCommand } from './run-command.ts';
+import { runCommand } from './run-command.ts';
 import { serveArgs, serveNode } from './serve-process.ts';
 
 let cluster: TemporaryCluster;
@@ -49,7 +49,7 @@ async function heardEntries(id: string, of: string): Promise<number> {
 
 /** Serves n3 on what is in its folder now; resolves to its log once it was stopped again. */
 async function serveUntilNoticed(incarnation: number): Promise<string> {
-  const { child, ended } = await serveNode(cluster, 'n3');
+  const n3 = await serveNode(cluster, 'n3');
   const noticed = await waitUntil(async () => (await incarnationOf('n3').catch(() => 0)) === incarnation, {
     timeoutMs: waitTimeoutMs,
   });
@@ -59,8 +59,7 @@ async function serveUntilNoticed(incarnation: number): Promise<string> {
     const read = await cluster.client('n1').get(`written as ${incarnation}`);
     assert.ok(hasStatus(read, 200), formatStatus(read));
   }
-  child.kill('SIGTERM');
-  const { code, stderr } = await ended;
+  const { code, stderr } = await n3.end('SIGTERM');
   assert.ok(noticed, stderr);
   // Windows has no SIGTERM, and kills the process instead.
   if (process.platform !== 'win32') assert.equal(code, 0, stderr);
@@ -95,8 +94,11 @@ test('a copy of a node beside the original is kept out, and exits with a message
   const isCopied = (source: string): boolean => !source.endsWith('.tmp') && !source.includes('lock-');
   await cp(cluster.dataDirectory('n1'), copy, { recursive: true, filter: isCopied });
   const [port] = await findFreePorts(1);
-  const { result } = startCommand([...serveArgs(cluster, 'n1', copy), '--listen', `127.0.0.1:${port}`]);
-  const { code, stderr } = await result;
+  const { code, stderr } = await runCommand([
+    ...serveArgs(cluster, 'n1', copy),
+    '--listen',
+    `127.0.0.1:${port}`,
+  ]);
   assert.equal(code, 1, stderr);
   assert.match(
     stderr,

@@ -125,7 +125,7 @@ test('a node without TLS is refused, and both ends say why', async () => {
   const path = join(cluster.folder, 'plain.json');
   await writeFile(path, JSON.stringify(plain));
   // The later --config wins.
-  const { child, ended } = await serveNode(cluster, 'n2', '--config', path);
+  const n2 = await serveNode(cluster, 'n2', '--config', path);
   // n2 dials n3 and is dialled by n1.
   const areTold = await waitUntil(
     async () =>
@@ -137,8 +137,7 @@ test('a node without TLS is refused, and both ends say why', async () => {
   const metrics = await cluster.client('n3').request('GET', '/metrics');
   assert.ok(hasStatus(metrics, 200));
   assert.match(metrics.body.toString(), /^mini_dynamo_events_total\{event="peers\.refused"\} [1-9]/m);
-  child.kill('SIGTERM');
-  const { stderr } = await ended;
+  const { stderr } = await n2.end('SIGTERM');
   assert.ok(areTold, `${await logOf('n1')}\n${await logOf('n3')}`);
   assert.match(stderr, /peer\.refused-us .*TLS_REQUIRED/);
 });

@@ -6,9 +6,7 @@
  */
 
 import assert from 'node:assert/strict';
-import type { ChildProcess } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -23,14 +21,14 @@ import { withoutLinux, withoutProgram } from '../support/skips.ts';
 import { eventually, until } from '../support/wait.ts';
 import { Haproxy, listHealthy } from './failover/init-proxy.ts';
 import { repositoryRoot, runCommand } from './run-command.ts';
-import { spawnNode } from './serve-process.ts';
+import { ServeProcess } from './serve-process.ts';
 
 const host = '127.0.0.1';
 const ids = ['n1', 'n2', 'n3'];
 const writesPerPhase = 50;
 
 describe('a cluster from init behind its proxy', { skip: withoutLinux || withoutProgram('haproxy') }, () => {
-  const nodes = new Map<string, ChildProcess>();
+  const nodes = new Map<string, ServeProcess>();
   const proxies: Haproxy[] = [];
   let folder = '';
   let sentinelPort = 0;
@@ -47,18 +45,12 @@ describe('a cluster from init behind its proxy', { skip: withoutLinux || without
     const init = await runCommand(['init', folder, ...machines]);
     assert.equal(init.code, 0, init.stderr);
     for (const id of ids) {
-      const place = { cwd: join(folder, id), logPath: join(folder, id, 'log') };
+      const place = { cwd: join(folder, id) };
       const sentinel = id === 'n1' ? ['--sentinel-listen', `${host}:${sentinelPort}`] : [];
-      nodes.set(id, spawnNode(['serve', '--id', id, '--config', 'nodes.json', ...sentinel], place));
+      nodes.set(id, new ServeProcess(['serve', '--id', id, '--config', 'nodes.json', ...sentinel], place));
     }
     // A new replica counts toward a read quorum only once it has been compared with its peers.
-    for (const [id, node] of nodes) {
-      const readLog = (): string => read(`${id}/log`);
-      await until(() => {
-        assert.equal(node.exitCode, null, readLog());
-        return readLog().includes('evidence.restored');
-      }, readLog);
-    }
+    for (const node of nodes.values()) await node.waitForLog(/evidence\.restored/);
     proxy = await startProxy(join(folder, 'ca.crt'));
     await proxy.waitForMaster();
   });
@@ -76,8 +68,7 @@ describe('a cluster from init behind its proxy', { skip: withoutLinux || without
   }
 
   async function kill(id: string): Promise<void> {
-    const node = nodes.get(id);
-    if (node?.kill('SIGKILL') === true) await once(node, 'exit');
+    await nodes.get(id)?.end('SIGKILL');
   }
 
   /** Sends inline commands on a new connection to the proxy, and resolves to the replies. Tries again if the connection is cut. */

@@ -1,32 +1,28 @@
 /** Nodes with the files of `init`, each in its own folder: SIGHUP, and joining where clients must show certificates. */
 
 import assert from 'node:assert/strict';
-import type { ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync, mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 
 import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { waitUntil } from '../../src/program/wait-until.ts';
 import { addMachines, createCluster } from '../../src/cli/init/cluster-folder.ts';
 import { parseMachines } from '../../src/cli/init/machines.ts';
 import { withoutLinux } from '../support/skips.ts';
 import { until } from '../support/wait.ts';
-import { spawnNode } from './serve-process.ts';
-import { waitTimeoutMs } from './wait-timeout.ts';
+import { ServeProcess } from './serve-process.ts';
 import { runCommand } from './run-command.ts';
 
 const skip = withoutLinux;
 
 class Shop {
   readonly folder = mkdtempSync(join(tmpdir(), 'mini-dynamo-reload-'));
-  readonly #nodes: ChildProcess[] = [];
+  readonly #nodes = new Map<string, ServeProcess>();
 
   constructor(context: TestContext) {
     context.after(async () => {
-      for (const node of this.#nodes) if (node.kill('SIGTERM')) await once(node, 'close');
+      for (const node of this.#nodes.values()) await node.end('SIGTERM');
       rmSync(this.folder, { recursive: true, maxRetries: 10 });
     });
   }
@@ -44,24 +40,19 @@ class Shop {
   }
 
   /** Starts a node with its standard error in the file `log` of its folder. */
-  serve(id: string, ...options: readonly string[]): ChildProcess {
-    const node = spawnNode(['serve', '--id', id, '--config', 'nodes.json', ...options], {
+  serve(id: string, ...options: readonly string[]): ServeProcess {
+    const node = new ServeProcess(['serve', '--id', id, '--config', 'nodes.json', ...options], {
       logPath: join(this.folder, id, 'log'),
       cwd: join(this.folder, id),
       env: { MINI_DYNAMO_USER: this.login },
     });
-    this.#nodes.push(node);
+    this.#nodes.set(id, node);
     return node;
   }
 
   async logs(id: string, event: string, count = 1): Promise<void> {
-    const isLogged = (): boolean => this.read(`${id}/log`).split(` ${event} `).length > count;
-    const isOver = (): Promise<boolean> =>
-      Promise.resolve(
-        isLogged() || this.#nodes.some(({ exitCode, signalCode }) => (exitCode ?? signalCode) !== null),
-      );
-    await waitUntil(isOver, { timeoutMs: waitTimeoutMs });
-    assert.ok(isLogged(), `${event} in:\n${this.read(`${id}/log`)}`);
+    const node = this.#nodes.get(id) ?? assert.fail(`${id} was not started`);
+    await node.waitForLog(new RegExp(`(?: ${RegExp.escape(event)} [^]*?){${count}}`));
   }
 }
 
@@ -87,7 +78,7 @@ for (const workers of [1, 2]) {
       await shop.logs('a', workers > 1 ? 'workers.started' : 'node.started');
 
       renameSync(join(shop.folder, 'a/log'), join(shop.folder, 'a/log.1'));
-      node.kill('SIGHUP');
+      node.child.kill('SIGHUP');
       // The files are unchanged, so only the signal makes a node read them.
       for (const event of ['tls.reloaded', 'peer-tls.reloaded']) await shop.logs('a', event, workers);
       assert.doesNotMatch(shop.read('a/log.1'), /reload/);
@@ -95,11 +86,11 @@ for (const workers of [1, 2]) {
       shop.edit('a/users.json', '"app"', '"app" broken');
       await shop.logs('a', 'users.not-reloaded', workers);
       shop.edit('a/a.crt', 'BEGIN', 'BROKEN');
-      node.kill('SIGHUP');
+      node.child.kill('SIGHUP');
       // A node reports the same problem again only when it is asked to.
       await shop.logs('a', 'users.not-reloaded', 2 * workers);
       await shop.logs('a', 'tls.not-reloaded', workers);
-      assert.equal(node.signalCode ?? node.exitCode, null);
+      assert.ok(node.isRunning);
     },
   );
 }

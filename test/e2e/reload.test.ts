@@ -4,8 +4,7 @@
  */
 
 import assert from 'node:assert/strict';
-import type { ChildProcess } from 'node:child_process';
-import { existsSync, readFileSync, renameSync } from 'node:fs';
+import { readFileSync, renameSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -15,21 +14,17 @@ import { hashToken } from '../../src/serving/access/password-hash.ts';
 import { formatAddress } from '../../src/program/address.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { withoutLinux } from '../support/skips.ts';
-import { until } from '../support/wait.ts';
 import { repositoryRoot, runCommand } from './run-command.ts';
-import { serveArgs, spawnNode } from './serve-process.ts';
+import { serveArgs, ServeProcess } from './serve-process.ts';
 import { patientTiming } from './wait-timeout.ts';
 
 /** A single node whose output goes to a file. */
-class LoggedNode {
+class LoggedNode extends ServeProcess {
   readonly cluster: TemporaryCluster;
-  readonly child: ChildProcess;
-  readonly logPath: string;
 
   private constructor(cluster: TemporaryCluster) {
+    super(serveArgs(cluster, 'n1'), { logPath: join(cluster.folder, 'log') });
     this.cluster = cluster;
-    this.logPath = join(cluster.folder, 'log');
-    this.child = spawnNode(serveArgs(cluster, 'n1'), { logPath: this.logPath });
   }
 
   static async start(context: TestContext, settings: object): Promise<LoggedNode> {
@@ -38,19 +33,14 @@ class LoggedNode {
       settings: { n: 1, r: 1, w: 1, timing: patientTiming, ...settings },
     });
     const node = new LoggedNode(cluster);
-    context.after(() => node.child.kill('SIGKILL'));
+    context.after(() => node.end('SIGKILL'));
     context.after(() => cluster.remove());
     for (const event of ['node.started', 'node.ready']) await node.waitForEvent(event);
     return node;
   }
 
-  /** Fails at once if the node exits. */
-  async waitForEvent(event: string, paths = [this.logPath]): Promise<void> {
-    const readAll = (): string => paths.map(readLog).join('');
-    await until(() => {
-      assert.equal(this.child.exitCode ?? this.child.signalCode, null, `the node has exited:\n${readAll()}`);
-      return readAll().includes(` ${event} `);
-    }, readAll);
+  async waitForEvent(event: string): Promise<void> {
+    await this.waitForLog(new RegExp(` ${RegExp.escape(event)} `));
   }
 
   /** Resolves to the status of an HTTP write. */
@@ -71,10 +61,6 @@ class LoggedNode {
   }
 }
 
-function readLog(path: string): string {
-  return existsSync(path) ? readFileSync(path, 'utf8') : '';
-}
-
 test('HTTP and Redis clients have the permissions of their user, until that user is removed', async (context) => {
   const users = {
     alice: { token: hashToken('alice-token'), write: ['cart/'] },
@@ -89,7 +75,7 @@ test('HTTP and Redis clients have the permissions of their user, until that user
     await node.send('AUTH alice alice-token', 'SET cart/1 x', 'SET other x'),
     /^\+OK\r\n\+OK\r\n-NOPERM /,
   );
-  assert.doesNotMatch(readLog(node.logPath), /users\.reloaded/, 'the node started without its users');
+  assert.doesNotMatch(node.log, /users\.reloaded/, 'the node started without its users');
 
   const removal = await runCommand(['user', 'remove', 'alice', '--from', node.cluster.local.configPath]);
   assert.equal(removal.code, 0, removal.stderr);
@@ -107,14 +93,15 @@ test(
       join(repositoryRoot, 'test', 'fixtures', 'client-tls', name),
     );
     const node = await LoggedNode.start(context, { tls: { ca, cert, key } });
-    const rotatedPath = `${node.logPath}.1`;
-    renameSync(node.logPath, rotatedPath);
+    const logPath = join(node.cluster.folder, 'log');
+    renameSync(logPath, `${logPath}.1`);
+    const readRotated = (): string => readFileSync(`${logPath}.1`, 'utf8');
     node.child.kill('SIGHUP');
-    await node.waitForEvent('node.reloading', [rotatedPath, node.logPath]);
+    await node.waitUntil(() => (readRotated() + node.log).includes(' node.reloading '));
     // The signal's handler is synchronous, so it has returned by the time that the node replies.
     assert.match(await node.send('PING'), /^-ERR this node speaks TLS only/);
-    assert.doesNotMatch(readLog(rotatedPath), /reload/);
+    assert.doesNotMatch(readRotated(), /reload/);
     // The files are unchanged, so only the signal makes the node read them.
-    assert.match(readLog(node.logPath), / tls\.reloaded /);
+    assert.match(node.log, / tls\.reloaded /);
   },
 );

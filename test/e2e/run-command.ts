@@ -42,15 +42,13 @@ export function startCommand(
     readonly nodeOptions?: readonly string[];
     /** The path of the entry script, for running another release. */
     readonly main?: string;
-    /** True to run the source modules, even if the test runner has bundled the program. */
-    readonly runsSources?: boolean;
   } = {},
 ): RunningCommand {
   const { nodeOptions = [], main = mainPath } = options;
   const child = spawn(process.execPath, [...nodeOptions, main, ...commandArguments], {
     cwd: options.cwd ?? repositoryRoot,
     stdio: 'pipe',
-    env: { ...childEnvironment(), ...(options.runsSources === true && { NODE_OPTIONS: '' }), ...options.env },
+    env: { ...childEnvironment(), ...options.env },
   });
   const bound = setTimeout(() => child.kill('SIGKILL'), options.boundMs ?? commandBoundMs);
   child.once('close', () => clearTimeout(bound));

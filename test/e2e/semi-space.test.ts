@@ -15,7 +15,8 @@ import { startNode } from '../../src/server/start-node.ts';
 import { workerDirectory } from '../../src/server/worker-folders.ts';
 import { startCluster } from '../../src/testing/test-cluster.ts';
 import { withoutPosix } from '../support/skips.ts';
-import { repositoryRoot, runCommand, startCommand, type RunningCommand } from './run-command.ts';
+import { repositoryRoot, runCommand } from './run-command.ts';
+import { ServeProcess } from './serve-process.ts';
 import { waitTimeoutMs } from './wait-timeout.ts';
 
 const launcher = join(repositoryRoot, 'bin', 'mini-dynamo.mjs');
@@ -59,23 +60,19 @@ describe('the semi-spaces of a node with 512 MiB', { skip: withoutPosix }, () =>
   async function serve(
     t: TestContext,
     options: { readonly args?: readonly string[]; readonly nodeOptions?: readonly string[] },
-  ): Promise<RunningCommand & { readonly data: string }> {
+  ): Promise<{ readonly node: ServeProcess; readonly data: string }> {
     const [port] = await findFreePorts(1);
     const data = await mkdtemp(join(folder, 'data-'));
     const args = ['serve', '--listen', `127.0.0.1:${port}`, '--data-dir', data, ...(options.args ?? [])];
-    const command = startCommand(args, { main: launcher, nodeOptions: options.nodeOptions ?? [] });
-    t.after(async () => {
-      command.child.kill('SIGTERM');
-      await command.result;
-    });
-    return { ...command, data };
+    const node = new ServeProcess(args, { main: launcher, nodeOptions: options.nodeOptions ?? [] });
+    t.after(() => node.end('SIGTERM'));
+    return { node, data };
   }
 
   test('serve, as systemd and the image run it, has 16 MiB, and keeps its pid, signals and exit codes', async (t) => {
-    const { child, result, data } = await serve(t, {});
-    assert.equal(await assertSemiSpace(data, 16), child.pid);
-    child.kill('SIGTERM');
-    const { code, signal } = await result;
+    const { node, data } = await serve(t, {});
+    assert.equal(await assertSemiSpace(data, 16), node.child.pid);
+    const { code, signal } = await node.end('SIGTERM');
     assert.deepEqual({ code, signal }, { code: 0, signal: null });
 
     const refused = await runCommand(['serve', '--workers', 'none'], { main: launcher });

@@ -14,8 +14,8 @@ import { findFreePortRange, findFreePorts } from '../../src/server/local-cluster
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { withoutLinux } from '../support/skips.ts';
 import { until } from '../support/wait.ts';
-import { repositoryRoot, startCommand } from './run-command.ts';
-import { serveArgs } from './serve-process.ts';
+import { repositoryRoot, runCommand } from './run-command.ts';
+import { serveArgs, ServeProcess } from './serve-process.ts';
 import { patientTiming } from './wait-timeout.ts';
 
 const host = '127.0.0.1';
@@ -41,13 +41,13 @@ test(
     });
     const servers = sentinelPorts.map((port, index) => {
       const id = `n${index + 1}`;
-      return startCommand([...serveArgs(cluster, id), '--sentinel-listen', `${host}:${port}`]);
+      return new ServeProcess([...serveArgs(cluster, id), '--sentinel-listen', `${host}:${port}`]);
     });
     const clients: Redis[] = [];
     context.after(async () => {
       for (const client of clients) client.disconnect();
       await cluster.kill(...cluster.ids);
-      for (const { child } of servers) child.kill('SIGKILL');
+      for (const server of servers) await server.end('SIGKILL');
       await cluster.remove();
     });
     const tls = { ca: await readFile(ca, 'utf8') };
@@ -123,7 +123,7 @@ test(
 test('serve refuses a Sentinel port that is its client port, and a login without users', async () => {
   const [port] = await findFreePorts(1);
   const serve = (...options: string[]): Promise<{ readonly code: number | null; readonly stderr: string }> =>
-    startCommand(['serve', '--listen', `${host}:${port}`, ...options]).result;
+    runCommand(['serve', '--listen', `${host}:${port}`, ...options]);
   const [same, login] = await Promise.all([
     serve('--sentinel-listen', `:${port}`),
     serve('--sentinel-listen', `${host}:1`, '--sentinel-auth', 'required'),

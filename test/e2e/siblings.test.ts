@@ -94,7 +94,7 @@ test('writes through two nodes stay as siblings until a write that has seen both
   const config = join(cluster.folder, 'other.json');
   const file = JSON.parse(await readFile(cluster.local.configPath, 'utf8')) as object;
   await writeFile(config, JSON.stringify({ ...file, siblings: ['cart/'] }));
-  const { child, ended } = await serveNode(cluster, 'n3', '--config', config);
+  const n3 = await serveNode(cluster, 'n3', '--config', config);
   const log = logPathOf(cluster.dataDirectory('n1'));
   const reason =
     /SETTINGS_DIFFER: n3 keeps siblings for keys under "cart\/", but n1 for keys under "cart\/", "profile\/" \(Redis: newest\)/;
@@ -125,8 +125,7 @@ test('writes through two nodes stay as siblings until a write that has seen both
   const { written, failed } = await load.end();
   assert.deepEqual(failed, []);
   assert.ok(written > 20, `${written} writes`);
-  child.kill('SIGKILL');
-  await ended;
+  await n3.end('SIGKILL');
 });
 
 /** Between two keys of a writer, which leaves the nodes time for the change. */

@@ -21,7 +21,7 @@ import {
   runInNetworkNamespace,
   skippedExitCode,
 } from './faults/network-namespace.ts';
-import { startCommand } from './run-command.ts';
+import { ServeProcess } from './serve-process.ts';
 
 const port = 9001;
 /** The address of each name. A query for any other name gets no answer. */
@@ -48,35 +48,29 @@ async function play(folder: string): Promise<void> {
   const config = join(folder, 'nodes.json');
   const nodes = ids.map((id) => ({ id, addr: `${id}.test:${port}` }));
   writeFileSync(config, JSON.stringify({ nodes, n: 5, r: 3, w: 3 }));
-  const processes = new Map<string, ReturnType<typeof startCommand>>();
-  const logs = new Map<string, string>();
+  const processes = new Map<string, ServeProcess>();
   const serve = (id: string, host: string): void => {
     addresses.set(`${id}.test`, host);
     const place = ['--listen', `${host}:${port}`, '--data-dir', join(folder, id)];
-    const command = startCommand(['serve', '--id', id, '--config', config, ...place]);
-    command.child.stderr?.on('data', (part) => logs.set(id, `${logs.get(id) ?? ''}${String(part)}`));
-    processes.set(id, command);
+    processes.set(id, new ServeProcess(['serve', '--id', id, '--config', config, ...place]));
   };
-  const kill = async (id: string): Promise<void> => {
-    processes.get(id)?.child.kill('SIGKILL');
-    await processes.get(id)?.result;
-  };
-  const allLogs = (): string => [...logs.values()].join('\n');
+  const allLogs = (): string => Array.from(processes.values(), ({ log }) => log).join('\n');
   const isReady = async (id: string): Promise<boolean> =>
     (await checkReadiness({ host: addresses.get(`${id}.test`) ?? '', port })).kind === 'ok';
 
   for (const [index, id] of ids.entries()) serve(id, `127.0.1.${index + 1}`);
   // A node is ready as soon as a quorum of its peers is in sync. Each survivor must be in sync itself.
-  for (const id of ids) await until(() => logs.get(id)?.includes('evidence.restored') === true, allLogs);
+  for (const id of ids)
+    await until(() => processes.get(id)?.log.includes('evidence.restored') === true, allLogs);
   for (const id of ['n4', 'n5']) {
     addresses.delete(`${id}.test`);
-    await kill(id);
+    await processes.get(id)?.end('SIGKILL');
   }
   await until(
-    () => /peer\.lookup-failed .*n5\.test failed \(EAI_AGAIN\)/.test(logs.get('n1') ?? ''),
+    () => /peer\.lookup-failed .*n5\.test failed \(EAI_AGAIN\)/.test(processes.get('n1')?.log ?? ''),
     allLogs,
   );
-  await kill('n2');
+  await processes.get('n2')?.end('SIGKILL');
   serve('n2', '127.0.2.2');
   for (const id of ['n2', 'n1', 'n3']) await until(() => isReady(id), allLogs);
 }

@@ -76,7 +76,7 @@ try {
   for (const problem of problems) console.log(`FAILED: ${problem}`);
   process.exitCode = problems.length === 0 ? 0 : 1;
 } finally {
-  await Promise.all([...nodes.values()].map((node) => node.kill()));
+  await Promise.all([...nodes.values()].map((node) => node.end('SIGKILL')));
   await cluster.remove();
 }
 
@@ -92,7 +92,7 @@ async function runPhases(load: SoakLoad): Promise<void> {
         stopLoad = undefined;
       }
       if (phase === earlyOutage) {
-        await nodes.get(victim)?.kill();
+        await nodes.get(victim)?.end('SIGKILL');
         nodes.delete(victim);
       }
       if (phase === recovered) {

@@ -8,24 +8,21 @@ import { test } from 'node:test';
 
 import { checkReadiness } from '../../src/program/api-client/health-check.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
-import { until } from '../support/wait.ts';
-import { runCommand, startCommand } from './run-command.ts';
+import { runCommand } from './run-command.ts';
+import { ServeProcess } from './serve-process.ts';
 
 test('members, status and backup work on a standalone node with a wildcard address [slow]', async (t) => {
   const cwd = await mkdtemp(join(tmpdir(), 'mini-dynamo-wildcard-'));
   const [port = 0] = await findFreePorts(1);
-  const node = startCommand(['serve', '--listen', `0.0.0.0:${port}`], {
+  const node = new ServeProcess(['serve', '--listen', `0.0.0.0:${port}`], {
     cwd,
     env: { MINI_DYNAMO_TRUSTED_NETWORK: 'true' },
   });
   t.after(async () => {
-    node.child.kill('SIGKILL');
-    await node.result;
+    await node.end('SIGKILL');
     await rm(cwd, { recursive: true });
   });
-  const isReady = async (): Promise<boolean> =>
-    (await checkReadiness({ host: '127.0.0.1', port })).kind === 'ok';
-  await until(isReady);
+  await node.waitUntil(async () => (await checkReadiness({ host: '127.0.0.1', port })).kind === 'ok');
   const addr = `127.0.0.1:${port}`;
   await writeFile(join(cwd, 'nodes.json'), JSON.stringify({ nodes: [{ id: 'n1', addr }], n: 1, r: 1, w: 1 }));
   for (const words of [['members', '--addr', addr], ['status'], ['backup', 'saved']]) {

@@ -17,7 +17,7 @@ import { workerDirectory } from '../../src/server/worker-folders.ts';
 import { until } from '../support/wait.ts';
 import { numberedKeys } from './load.ts';
 import { patientTiming, waitTimeoutMs } from './wait-timeout.ts';
-import { startCommand, type RunningCommand } from './run-command.ts';
+import { ServeProcess } from './serve-process.ts';
 
 let folder = '';
 let port = 0;
@@ -42,15 +42,15 @@ after(async () => {
 
 const keys = numberedKeys('worked-on', 40);
 
-const started: RunningCommand[] = [];
+const started: ServeProcess[] = [];
 
 /** The node in `data` serves requests, so it gets a nodes file with patient timeouts. The others fail at their start, and need none. */
-function serve(workers: string, data = 'data', ...options: readonly string[]): RunningCommand {
+function serve(workers: string, data = 'data', ...options: readonly string[]): ServeProcess {
   const words = ['--workers', workers, '--listen', `127.0.0.1:${port}`, '--data-dir', join(folder, data)];
   if (data === 'data') words.push('--id', 'n1', '--config', join(folder, `nodes-${workers}.json`));
-  const command = startCommand(['serve', ...words, ...options]);
-  started.push(command);
-  return command;
+  const node = new ServeProcess(['serve', ...words, ...options]);
+  started.push(node);
+  return node;
 }
 
 /** By the shared port, as clients come. */
@@ -109,7 +109,7 @@ test(
   'two workers share a port, and a worker that is killed comes back while writes continue',
   { skip: withoutPosix },
   async () => {
-    const { child, result } = serve('2');
+    const { child, ended } = serve('2');
     await bothServe();
     for (const key of keys) assert.ok(hasStatus(await client().put(key, key), 204), key);
     await readAll();
@@ -141,7 +141,7 @@ test(
 
     const workers = [await workerProcess(1), await workerProcess(2)];
     child.kill('SIGTERM');
-    const { code, stderr } = await result;
+    const { code, stderr } = await ended;
     assert.equal(code, 0, stderr);
     assert.match(stderr, /worker\.ended {2}worker 2 was killed by SIGKILL/);
     assert.match(stderr, /workers\.stopped {2}all workers stopped cleanly/);
@@ -174,7 +174,7 @@ test(
     await bothServe();
     await readAll();
     next.child.kill('SIGINT');
-    assert.equal((await next.result).code, 0);
+    assert.equal((await next.ended).code, 0);
   },
 );
 
@@ -187,7 +187,7 @@ test(
       ['3', /was created with 2 workers, not 3\. With n=1 the worker count cannot grow/],
     ];
     for (const [workers, message] of refusals) {
-      const { code, stderr } = await serve(workers).result;
+      const { code, stderr } = await serve(workers).ended;
       assert.equal(code, 2, `${workers}: ${stderr}`);
       assert.match(stderr, message);
     }
@@ -201,7 +201,7 @@ test(
     const second = workerDirectory(join(folder, 'torn'), 2);
     await mkdir(second, { recursive: true });
     await writeFile(join(second, 'node-state.json'), 'torn');
-    const { code, stderr } = await serve('2', 'torn').result;
+    const { code, stderr } = await serve('2', 'torn').ended;
     assert.equal(code, 2, stderr);
     assert.match(stderr, /node-state\.json is corrupt/);
     assert.match(stderr, /Worker 2 exited with code 2 during startup, so all workers were stopped/);
@@ -212,27 +212,27 @@ test("no worker creates data when one worker's port is taken", { skip: withoutPo
   const peerPort = (await findFreePortRange(2)) ?? 0;
   const taken = createServer().listen(peerPort + 1, '127.0.0.1');
   await once(taken, 'listening');
-  const { child, result } = serve('2', 'no-port', '--peer-listen', `127.0.0.1:${peerPort}`);
+  const { child, ended } = serve('2', 'no-port', '--peer-listen', `127.0.0.1:${peerPort}`);
   const hasExited = await waitUntil(() => Promise.resolve(child.exitCode !== null), {
     timeoutMs: waitTimeoutMs,
   });
   taken.close();
   assert.ok(hasExited, 'it waits for ever');
-  const { code, stderr } = await result;
+  const { code, stderr } = await ended;
   assert.equal(code, 1, stderr);
   assert.match(stderr, new RegExp(`127\\.0\\.0\\.1:${peerPort + 1} is in use`));
   await assert.rejects(readdir(join(folder, 'no-port')), { code: 'ENOENT' });
 });
 
 test('a port that another program uses is not shared', { skip: withoutPosix }, async () => {
-  const { child, result } = serve('2');
+  const { child, ended } = serve('2');
   await bothServe();
   const other = serve('2', 'other');
   await waitUntil(() => Promise.resolve(other.child.exitCode !== null), { timeoutMs: waitTimeoutMs });
   other.child.kill('SIGTERM');
-  const { code, stderr } = await other.result;
+  const { code, stderr } = await other.ended;
   assert.equal(code, 1, stderr);
   assert.match(stderr, new RegExp(`127\\.0\\.0\\.1:${port} is in use`));
   child.kill('SIGTERM');
-  assert.equal((await result).code, 0);
+  assert.equal((await ended).code, 0);
 });

@@ -1,8 +1,7 @@
 /** What `npm publish` would send, installed in an empty folder and run there. */
 
 import assert from 'node:assert/strict';
-import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
+import { spawnSync } from 'node:child_process';
 import {
   existsSync,
   lstatSync,
@@ -20,9 +19,9 @@ import * as z from 'zod';
 import manifest from '../../package.json' with { type: 'json' };
 import { requestNode } from '../../src/program/api-client/node-client.ts';
 import { findFreePorts } from '../../src/server/local-cluster/free-ports.ts';
+import { ServeProcess } from '../e2e/serve-process.ts';
 import { patientTiming, waitTimeoutMs } from '../e2e/wait-timeout.ts';
 import { installCached, npm } from '../support/releases/install-cache.ts';
-import { until } from '../support/wait.ts';
 import { run } from './run-program.ts';
 
 const repository = path.join(import.meta.dirname, '../..');
@@ -198,7 +197,7 @@ test("the README's commands work even after a node was killed, and so do the con
   );
 });
 
-test('nodes that speak TLS take a restarted peer back without refusing its certificate', async (context) => {
+test('nodes that speak TLS take a restarted peer back without refusing its certificate', async () => {
   const ports = await findFreePorts(2);
   run(node, [command, 'init', 'shop', ...ports.map((port, index) => `n${index}=127.0.0.1:${port}`)], folder);
   for (const id of ['n0', 'n1']) {
@@ -206,26 +205,24 @@ test('nodes that speak TLS take a restarted peer back without refusing its certi
     const settings = JSON.parse(readFileSync(file, 'utf8')) as object;
     writeFileSync(file, JSON.stringify({ ...settings, timing: patientTiming }));
   }
-  let log = '';
-  const serve = (id: string): ChildProcess => {
-    const words = [command, 'serve', '--id', id, '--config', `shop/${id}/nodes.json`, '--data-dir', id];
-    const child = spawn(node, words, { cwd: folder, stdio: ['ignore', 'ignore', 'pipe'] });
-    child.stderr.setEncoding('utf8').on('data', (text: string) => (log += text));
-    context.after(() => child.kill('SIGKILL'));
-    return child;
-  };
+  const serve = (id: string): ServeProcess =>
+    new ServeProcess(['serve', '--id', id, '--config', `shop/${id}/nodes.json`, '--data-dir', id], {
+      main: command,
+      cwd: folder,
+    });
   const isReady = async (): Promise<boolean> => {
     const address = { host: '127.0.0.1', port: ports[1] ?? 0, tls: { ca: path.join(folder, 'shop/ca.crt') } };
     const reply = await requestNode(address, { method: 'GET', path: '/ready', timeoutMs: waitTimeoutMs });
     return reply.kind === 'answered' && reply.status === 200;
   };
-  serve('n0');
+  await using first = serve('n0');
+  let log = '';
   for (let attempt = 1; attempt <= 4; attempt++) {
-    const peer = serve('n1');
-    await until(isReady, () => log);
-    peer.kill('SIGKILL');
-    await once(peer, 'close');
+    await using peer = serve('n1');
+    await peer.waitUntil(isReady);
+    log += (await peer.end('SIGKILL')).stderr;
   }
+  log += first.log;
   assert.match(log, /peer\.connected/);
   assert.doesNotMatch(log, /CERTIFICATE_REFUSED/);
 });

@@ -1,24 +1,21 @@
 /** Three real nodes with `work-probe.ts`. Their time passes only when the caller lets it. */
 
-import { fork, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TemporaryCluster } from '../../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../../src/program/wait-until.ts';
-import { serveArgs } from '../serve-process.ts';
+import { serveArgs, ServeProcess } from '../serve-process.ts';
 import { waitTimeoutMs } from '../wait-timeout.ts';
 import type { ProbeRequest } from './work-probe.ts';
 import { addWork, type Work } from './work.ts';
 
 /** The nodes run in V8's interpreter, so that no count depends on what has been compiled or optimised so far. */
-const execArgv = [
+const nodeOptions = [
   '--max-opt=0',
   '--no-lazy-feedback-allocation',
   '--no-flush-bytecode',
   '--sampling-heap-profiler-suppress-randomness',
   '--max-semi-space-size=32',
-  `--import=${new URL('work-probe.ts', import.meta.url).href}`,
 ];
 /** A node would take a longer step for a stall. */
 const timeStepMs = 50;
@@ -27,24 +24,19 @@ const startupMs = 12_000;
 
 export class ProbedCluster {
   readonly #cluster: TemporaryCluster;
-  readonly #nodes: readonly ChildProcess[];
-  readonly #exited = new AbortController();
+  readonly #nodes: readonly ServeProcess[];
   #sentBytes = '';
 
   private constructor(cluster: TemporaryCluster, checkout: string) {
     this.#cluster = cluster;
-    this.#nodes = cluster.ids.map((id) => {
-      const node = fork(path.join(checkout, 'bin/mini-dynamo.mjs'), serveArgs(cluster, id), {
-        execArgv,
-        // The test runner's options would load a bundle, in which functions have no file names.
-        env: { ...process.env, NODE_OPTIONS: '' },
-        stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
-      });
-      let log = '';
-      node.stderr?.setEncoding('utf8').on('data', (text: string) => (log += text));
-      node.on('error', (error) => this.#exited.abort(error));
-      return node.on('close', () => this.#exited.abort(new Error(`${id} has exited:\n${log}`)));
-    });
+    const options = {
+      main: path.join(checkout, 'bin/mini-dynamo.mjs'),
+      nodeOptions,
+      probe: import.meta.resolve('./work-probe.ts'),
+      // In the test runner's bundle, functions have no file names, and cached code has no coverage counters.
+      env: { NODE_OPTIONS: '', NODE_COMPILE_CACHE: undefined },
+    };
+    this.#nodes = cluster.ids.map((id) => new ServeProcess(serveArgs(cluster, id), options));
   }
 
   /** Starts nodes from the sources in the folder `checkout`, with the key groups that `init` configures. */
@@ -97,7 +89,7 @@ export class ProbedCluster {
   }
 
   async remove(): Promise<void> {
-    await Promise.all(this.#nodes.map(async (node) => node.kill('SIGKILL') && once(node, 'exit')));
+    await Promise.all(this.#nodes.map((node) => node.end('SIGKILL')));
     await this.#cluster.remove();
   }
 
@@ -111,13 +103,7 @@ export class ProbedCluster {
 
   #ask<Result>(request: ProbeRequest): Promise<Result[]> {
     return Promise.all(
-      this.#nodes.map(async (node) => {
-        node.send(request);
-        const [{ result }] = (await once(node, 'message', { signal: this.#exited.signal })) as [
-          { result: Result },
-        ];
-        return result;
-      }),
+      this.#nodes.map(async (node) => (await node.askProbe<{ result: Result }>(request)).result),
     );
   }
 }

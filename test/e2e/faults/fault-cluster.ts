@@ -6,9 +6,9 @@
  * whether or not it was fsynced.
  */
 
-import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, readFileSync, statfsSync, writeFileSync } from 'node:fs';
+import { mkdirSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 import { waitUntilConnected } from '../../../src/server/local-cluster/bring-up.ts';
@@ -19,7 +19,7 @@ import { TemporaryCluster } from '../../../src/testing/temporary-cluster.ts';
 import { waitUntil } from '../../../src/program/wait-until.ts';
 import type { NodeConfig } from '../../../src/core/config.ts';
 import { latestLevel } from '../../../src/core/cluster/cluster-level.ts';
-import { serveArgs, spawnNode } from '../serve-process.ts';
+import { serveArgs, ServeProcess } from '../serve-process.ts';
 import { waitTimeoutMs } from '../wait-timeout.ts';
 import { FakeClock, fakeClockLibrary } from './fake-clock.ts';
 import { FaultNetwork } from './fault-network.ts';
@@ -63,7 +63,7 @@ export interface FaultClusterOptions {
 
 export class FaultCluster extends TemporaryCluster {
   readonly network: FaultNetwork;
-  readonly #processes = new Map<string, ChildProcess>();
+  readonly #processes = new Map<string, ServeProcess>();
   readonly #clocks = new Map<string, FakeClock>();
   /** For each node, the `performance.now()` time until which its clock counts as badly skewed. */
   readonly #farOffUntilMs = new Map<string, number>();
@@ -135,14 +135,13 @@ export class FaultCluster extends TemporaryCluster {
 
   /** Stops a node with SIGTERM, as a deployment would, and restarts it on the current version. */
   async upgrade(id: string): Promise<void> {
-    await this.#end('SIGTERM', [id]);
+    await this.#processes.get(id)?.end('SIGTERM');
     this.#formerMains.delete(id);
     await this.launch(id);
   }
 
   isRunning(id: string): boolean {
-    const child = this.#processes.get(id);
-    return child !== undefined && child.exitCode === null && child.signalCode === null;
+    return this.#processes.get(id)?.isRunning === true;
   }
 
   /** Starts the given nodes (by default all), each in its own network namespace, and waits until they pass the health check. */
@@ -152,21 +151,15 @@ export class FaultCluster extends TemporaryCluster {
   }
 
   override async kill(...ids: readonly string[]): Promise<void> {
-    await this.#end('SIGKILL', ids);
-  }
-
-  async #end(signal: NodeJS.Signals, ids: readonly string[]): Promise<void> {
-    const children = ids.filter((id) => this.isRunning(id)).flatMap((id) => this.#processes.get(id) ?? []);
-    for (const child of children) child.kill(signal);
-    await Promise.all(children.map((child) => once(child, 'exit')));
+    await Promise.all(ids.flatMap((id) => this.#processes.get(id)?.end('SIGKILL') ?? []));
   }
 
   pause(id: string): void {
-    this.#processes.get(id)?.kill('SIGSTOP');
+    this.#processes.get(id)?.child.kill('SIGSTOP');
   }
 
   resume(id: string): void {
-    this.#processes.get(id)?.kill('SIGCONT');
+    this.#processes.get(id)?.child.kill('SIGCONT');
   }
 
   /** Sets the offset of a node's wall clock from the system clock. */
@@ -214,7 +207,7 @@ export class FaultCluster extends TemporaryCluster {
    * Makes every fsync of a node fail with EIO, which should make it exit. Returns false if it keeps running, as when `strace` is missing.
    */
   async failSyncs(id: string): Promise<boolean> {
-    const child = this.#processes.get(id);
+    const child = this.#processes.get(id)?.child;
     if (child === undefined || !this.isRunning(id)) return false;
     const inject = ['-e', 'trace=fdatasync,fsync', '-e', 'inject=fdatasync,fsync:error=EIO'];
     const strace = spawn('strace', ['-f', '-p', String(child.pid), ...inject, '-o', '/dev/null'], {
@@ -243,7 +236,7 @@ export class FaultCluster extends TemporaryCluster {
 
   /** The last lines of a node's log, which spans all its restarts. */
   logOf(id: string, lines = 25): string {
-    return readFileSync(logPathOf(id), 'utf8').trim().split('\n').slice(-lines).join('\n');
+    return (this.#processes.get(id)?.log ?? '').trim().split('\n').slice(-lines).join('\n');
   }
 
   allLogs(): string {
@@ -252,28 +245,17 @@ export class FaultCluster extends TemporaryCluster {
 
   /** Starts a node. If it fails to start, throws an error that includes the tail of its log. */
   async #start(id: string): Promise<void> {
-    this.#processes.set(id, this.#spawn(id));
-    const answers = async (): Promise<boolean> => (await checkHealth(this.node(id).address)).kind === 'ok';
-    const isInTime = await waitUntil(async () => !this.isRunning(id) || (await answers()), {
-      timeoutMs: waitTimeoutMs,
-    });
-    if (!isInTime || !this.isRunning(id)) throw new Error(`${id} did not start. It said:\n${this.logOf(id)}`);
-  }
-
-  #spawn(id: string): ChildProcess {
-    return spawnNode(serveArgs(this, id, dataDirectoryOf(id)), {
-      logPath: logPathOf(id),
+    const node = new ServeProcess(serveArgs(this, id, dataDirectoryOf(id)), {
+      logPath: join(folder, `${id}.log`),
       prefix: this.network.commandOf(id),
       main: this.#formerMains.get(id),
       env: this.#clocks.get(id)?.environment,
     });
+    this.#processes.set(id, node);
+    await node.waitUntil(async () => (await checkHealth(this.node(id).address)).kind === 'ok');
   }
 }
 
 function dataDirectoryOf(id: string): string {
   return join(folder, 'data', id);
-}
-
-function logPathOf(id: string): string {
-  return join(folder, `${id}.log`);
 }

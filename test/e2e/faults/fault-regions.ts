@@ -1,15 +1,13 @@
 /** Regions of real nodes on a `FaultNetwork`. Each node runs on a machine with its own network namespace, data directory and clock. */
 
 import assert from 'node:assert/strict';
-import type { ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 import { responseTable } from '../../../src/api/response-table.ts';
 import { eventually, until } from '../../support/wait.ts';
 import { runCommand } from '../run-command.ts';
-import { spawnNode } from '../serve-process.ts';
+import { ServeProcess } from '../serve-process.ts';
 import { FakeClock, fakeClockLibrary } from './fake-clock.ts';
 import type { FaultNetwork } from './fault-network.ts';
 
@@ -24,7 +22,7 @@ export class FaultRegion {
   ids: readonly string[];
   readonly #network: FaultNetwork;
   readonly #machinePrefix: string;
-  readonly #processes = new Map<string, ChildProcess>();
+  readonly #processes = new Map<string, ServeProcess>();
 
   /** A node's machine is named `machinePrefix` followed by the node's id. */
   constructor(
@@ -86,13 +84,14 @@ export class FaultRegion {
   }
 
   async waitForExit(ids = this.ids): Promise<void> {
-    await until(() => !ids.some((id) => this.#processes.has(id)), `${ids.join(', ')} exit`);
+    await until(
+      () => !ids.some((id) => this.#processes.get(id)?.isRunning === true),
+      `${ids.join(', ')} exit`,
+    );
   }
 
   async kill(ids = this.ids): Promise<void> {
-    const children = ids.flatMap((id) => this.#processes.get(id) ?? []);
-    for (const child of children) child.kill('SIGKILL');
-    await Promise.all(children.map((child) => once(child, 'exit')));
+    await Promise.all(ids.flatMap((id) => this.#processes.get(id)?.end('SIGKILL') ?? []));
   }
 
   /** Kills nodes, and starts them on empty disks. */
@@ -116,15 +115,12 @@ export class FaultRegion {
   }
 
   #spawn(id: string, options: readonly string[]): void {
-    const child = spawnNode(['serve', '--id', id, '--data-dir', join(this.folder, id), ...options], {
+    const node = new ServeProcess(['serve', '--id', id, '--data-dir', join(this.folder, id), ...options], {
       logPath: join(this.folder, 'log'),
       prefix: this.#network.commandOf(`${this.#machinePrefix}${id}`),
       cwd: '/run',
       env: this.clock.environment,
     });
-    this.#processes.set(
-      id,
-      child.once('exit', () => this.#processes.delete(id)),
-    );
+    this.#processes.set(id, node);
   }
 }

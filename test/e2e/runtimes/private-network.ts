@@ -9,14 +9,13 @@ import { text } from 'node:stream/consumers';
 
 import { checkReadiness } from '../../../src/program/api-client/health-check.ts';
 import { unsupported, withoutLinux, withoutProgram } from '../../support/skips.ts';
-import { until } from '../../support/wait.ts';
 import {
   checkNamespaceSupport,
   exitWithParent,
   isInNetworkNamespace,
   runInNetworkNamespace,
 } from '../faults/network-namespace.ts';
-import { startCommand } from '../run-command.ts';
+import { ServeProcess } from '../serve-process.ts';
 import { patientTiming } from '../wait-timeout.ts';
 
 export const lanAddress = '10.9.0.1';
@@ -75,8 +74,6 @@ async function serve(folder: string, host: string, port: number): Promise<void> 
     JSON.stringify({ nodes, n: 1, r: 1, w: 1, timing: patientTiming, allowedOrigins: [listedOrigin] }),
   );
   const place = ['--listen', `${host}:${port}`, '--data-dir', join(folder, `data-${port}`)];
-  startCommand(['serve', '--id', 'n1', '--config', config, ...place], { cwd: folder });
-  const isReady = async (): Promise<boolean> =>
-    (await checkReadiness({ host: '127.0.0.1', port })).kind === 'ok';
-  await until(isReady, `the node on port ${port} did not start`);
+  const node = new ServeProcess(['serve', '--id', 'n1', '--config', config, ...place], { cwd: folder });
+  await node.waitUntil(async () => (await checkReadiness({ host: '127.0.0.1', port })).kind === 'ok');
 }

@@ -1,8 +1,6 @@
-/** Preloaded into a node with `node --expose-gc --import`. On SIGUSR2, it collects garbage and prints the node's resource usage. */
+/** Preloaded into a node with `node --expose-gc --import`. Asked over IPC, it collects garbage and reports the node's resource usage. */
 
-import { readdirSync, writeSync } from 'node:fs';
-
-export const replyPrefix = 'usage: ';
+import { readdirSync } from 'node:fs';
 
 export interface ProcessUsage {
   readonly heapBytes: number;
@@ -12,12 +10,12 @@ export interface ProcessUsage {
   readonly openFiles: number;
 }
 
-process.on('SIGUSR2', () => {
+process.on('message', () => {
   // The second collection frees what the finalizers of the first have released.
   globalThis.gc?.();
   globalThis.gc?.();
   const { heapUsed, arrayBuffers } = process.memoryUsage();
   const openFiles = readdirSync('/dev/fd').length;
   const usage: ProcessUsage = { heapBytes: heapUsed, bufferBytes: arrayBuffers, openFiles };
-  writeSync(1, `${replyPrefix}${JSON.stringify(usage)}\n`);
+  process.send?.(usage);
 });
