@@ -1,42 +1,14 @@
-/**
- * The files of `make test-system` that `.ci/run` runs on every change. `.ci/run --full` runs all of them, nightly and before a release.
- *
- * The gate has every file that a mutation names, so it catches every mutant. To add a file, add a mutation that the file catches.
- */
+/** Selects the test files of `.ci/run`. `.ci/run --full` runs all tests, nightly and before a release. */
 
-import { mutations } from '../../test/mutations/mutation-list.ts';
+import { readFileSync } from 'node:fs';
 import { listSuite } from './suites.mjs';
 
-/** The files that the gate has without a mutation, by what they show. */
-const listedFiles = {
-  'released data': ['test/e2e/released-data.test.ts', 'src/storage/migrations/classic-level.test.ts'],
-  'the installed package': ['test/package/published.test.ts'],
-  'the archive on a machine without Node': [
-    'test/package/archive.test.ts',
-    'test/deploy/install-package.test.ts',
-  ],
-  'a rolling upgrade from the last release': ['test/e2e/upgrade.test.ts'],
-  'undoing a mistake': ['test/e2e/restore-as-of.test.ts'],
-  'the proxy with a killed node': ['test/e2e/proxy-failover.test.ts'],
-  'a page of the console in a browser': ['test/e2e/console-ring.test.ts'],
-  'typed input and confirmations in the console': ['test/e2e/console-input.test.ts'],
-  'one seed of each scenario of the simulator': ['test/simulation/every-scenario.test.ts'],
-  'the clock of the unit tests': ['test/package/steady-clock.test.ts'],
-  'the files that init writes': [
-    'src/cli/commands/init.test.ts',
-    'src/cli/init/cluster-folder.test.ts',
-    'src/cli/init/kubernetes-files.test.ts',
-    'src/cli/init/proxy-files.test.ts',
-  ],
-};
+/** The files of `make test-system` that gate a merge. @type {ReadonlySet<string>} */
+export const gateFiles = new Set(
+  readFileSync(new URL('gate-files.txt', import.meta.url), 'utf8').match(/^[^#\s].*/gm),
+);
 
-/** @type {ReadonlySet<string>} */
-export const gateFiles = new Set([
-  ...mutations.flatMap(({ tests }) => tests),
-  ...Object.values(listedFiles).flat(),
-]);
-
-/** The files that can fail by chance, by the reason. Only `.ci/run --full` runs them, so no mutation may name one. */
+/** The files that can fail by chance, by the reason. They must stay out of the gate. */
 export const nightlyFiles = {
   'a new random seed in each run': [
     'test/e2e/real-faults.test.ts',

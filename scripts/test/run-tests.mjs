@@ -19,6 +19,7 @@ import { parseArgs } from 'node:util';
 import { bundleCli } from '../build/bundle-cli.mjs';
 import { isInGate, testScope } from './environment.mjs';
 import { logEvent } from './event-log.mjs';
+import { listGateSuite } from './gate.mjs';
 import { isEndToEnd, listSuite, slowTitle } from './suites.mjs';
 
 const { values, positionals } = parseArgs({
@@ -29,8 +30,7 @@ const isShortRun = testScope() === 'node';
 /** Maximum test files per process. Processes are reused because each spends seconds on loading and compiling what all tests need. */
 const filesPerProcessMax = (values['end-to-end'] && 1) || (isShortRun ? Infinity : 120);
 const processes = Math.min(availableParallelism(), 4);
-// The gate's list loads all mutations, so it is imported only where it is needed.
-const listFiles = isInGate() ? (await import('./gate.mjs')).listGateSuite : listSuite;
+const listFiles = isInGate() ? listGateSuite : listSuite;
 /** The files that no process has taken yet. */
 const queue =
   positionals.length > 0
