@@ -25,11 +25,15 @@ import { nodeStatePath } from '../storage/node-files/node-state.ts';
 import { callRouteOrUndefined } from '../program/api-client/typed-request.ts';
 import type { RouteReply } from '../program/api-client/routes.ts';
 import { toClusterMember, toClusterNodes } from '../config/record-nodes.ts';
+import { refuseRollingUpgrade } from './rolling-upgrade-check.ts';
 import type { ServeSettings } from './serve-settings.ts';
 
 type RingReply = RouteReply<'GET /debug/ring'>;
 
-/** Throws `CONFIG_INVALID` if the node was removed or has the wrong `n`, worker count or partition count. The caller must hold the lock on the data directory. */
+/**
+ * Throws `CONFIG_INVALID` if the node was removed, has the wrong `n`, worker count or partition count, or cannot take part in a rolling
+ * upgrade. The caller must hold the lock on the data directory.
+ */
 export async function checkCluster(
   disk: Disk,
   settings: ServeSettings,
@@ -52,6 +56,7 @@ export async function checkCluster(
   // A directory that has been used names its partition count itself. A restored one has only the cluster record.
   if (!hasNodeState) checkPartitionCount({ file: partitions, cluster: record.owners.length });
   const peers = toClusterNodes(record.members, settings).filter(({ id }) => id !== config.id);
+  await refuseRollingUpgrade(disk, { peers, regions: record.regions, resolver });
   const rings = await Promise.all(
     peers.map(({ address }) =>
       callRouteOrUndefined(address, 'GET /debug/ring', { agent: resolver.createAgent(address) }).catch(

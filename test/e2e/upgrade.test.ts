@@ -5,17 +5,18 @@
 
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 
 import { hasStatus, formatStatus } from '../../src/program/api-client/key-client.ts';
 import { TemporaryCluster } from '../../src/testing/temporary-cluster.ts';
 import { extractPreviousProgram, withoutRelease } from '../support/releases/previous-release.ts';
-import { lastRelease } from '../support/releases/release-list.ts';
+import { lastRelease, lastReleaseWithSides } from '../support/releases/release-list.ts';
 import { until } from '../support/wait.ts';
 import { BusyClients, siblingPrefix } from './busy-clients.ts';
 import { clusterPage, isAtLatestLevel } from './placement-check.ts';
 import { listFolderContent } from './folder-content.ts';
-import { mainPath, runCommand } from './run-command.ts';
+import { mainPath, repositoryRoot, runCommand } from './run-command.ts';
 import { serveArgs } from './serve-process.ts';
 import { moderateTiming, waitTimeoutMs } from './wait-timeout.ts';
 
@@ -26,6 +27,61 @@ test(
   { skip: withoutRelease(lastRelease) },
   upgrade,
 );
+
+for (const [name, release, upgradeMode] of [
+  ['0.12.0', lastRelease, 'manual'],
+  ['0.11.0', lastReleaseWithSides, 'automatic'],
+] as const) {
+  test(
+    `a rolling upgrade of ${name} from level 6 is refused without changing the data, and the remedy that it names works`,
+    { skip: withoutRelease(release) },
+    async (t) => {
+      const { main: former, folder } = await extractPreviousProgram(release);
+      t.after(() => rm(folder, { recursive: true, force: true }));
+      const fixture = (file: string): string => join(repositoryRoot, 'test/fixtures/peer-tls', file);
+      const peerTls = { ca: fixture('ca.crt'), cert: fixture('{id}.crt'), key: fixture('{id}.key') };
+      const settings = { timing: moderateTiming, upgrade: upgradeMode, peerTls };
+      const cluster = await TemporaryCluster.create({ nodes: 3, settings });
+      t.after(() => cluster.remove());
+      const run = createRunner(cluster);
+      await run(former, 'up', ...patiently);
+      await cluster.waitUntilSettled();
+      assert.equal((await clusterPage(cluster.client('n2'))).level, 6);
+      assert.ok(hasStatus(await cluster.client('n1').put('invoice', '7000'), 204));
+
+      assert.equal(await cluster.stop('n1'), 'stopped');
+      const before = await listFolderContent(cluster.dataDirectory('n1'));
+      const { code, stderr } = await runCommand(serveArgs(cluster, 'n1'));
+      assert.equal(code, 2);
+      assert.match(stderr, /still runs on n2, n3\. .*"mini-dynamo upgrade".* stop all nodes/);
+      assert.deepEqual(await listFolderContent(cluster.dataDirectory('n1')), before);
+
+      await run(former, 'start', 'n1', ...patiently);
+      if (release === lastRelease) {
+        await cluster.waitUntilSettled();
+        await run(former, 'upgrade');
+        await until(async () => (await clusterPage(cluster.client('n1'))).level === lastRelease.level);
+        await run(mainPath, 'restart', 'n1', '--rolling');
+      } else {
+        await run(former, 'down');
+        await run(mainPath, 'up', ...patiently);
+      }
+      await cluster.waitUntilSettled();
+      const reply = await cluster.client('n1').get('invoice');
+      assert.ok(hasStatus(reply, 200), formatStatus(reply));
+      assert.equal(Buffer.from(reply.body).toString(), '7000');
+    },
+  );
+}
+
+/** Returns a function that runs a command of the program `main` on the cluster, and expects it to succeed. */
+function createRunner({ local }: TemporaryCluster): (main: string, ...words: string[]) => Promise<void> {
+  const location = ['--config', local.configPath, '--data-dir', local.dataRoot];
+  return async (main, ...words) => {
+    const { code, stdout, stderr } = await runCommand([...words, ...location], { main });
+    assert.equal(code, 0, `${words.join(' ')}: ${stdout}${stderr}`);
+  };
+}
 
 async function upgrade(t: TestContext): Promise<void> {
   const { main: former, folder } = await extractPreviousProgram(lastRelease);
@@ -39,11 +95,7 @@ async function upgrade(t: TestContext): Promise<void> {
   };
   const cluster = await TemporaryCluster.create({ nodes: 3, settings });
   t.after(() => cluster.remove());
-  const location = ['--config', cluster.local.configPath, '--data-dir', cluster.local.dataRoot];
-  const run = async (main: string, ...words: readonly string[]): Promise<void> => {
-    const { code, stdout, stderr } = await runCommand([...words, ...location], { main });
-    assert.equal(code, 0, `${words.join(' ')}: ${stdout}${stderr}`);
-  };
+  const run = createRunner(cluster);
 
   await run(former, 'up', ...patiently);
   await cluster.waitUntilSettled();

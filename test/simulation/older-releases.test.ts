@@ -97,6 +97,7 @@ for (const release of olderReleases) {
   }
 }
 
+// A real node refuses this upgrade, but only if it reaches a peer of the last release at its first start. So the upgrade must still be safe.
 // The last release either inherits level 6 with a nodes file that defines the members, or founds a cluster there that lacks only `n`.
 for (const [origin, foundingLevel] of [
   ['inherited', 6],

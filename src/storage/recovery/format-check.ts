@@ -45,7 +45,7 @@ export async function refuseNewerFormats(disk: Disk): Promise<void> {
  * Reads the format number at the start of a file. Returns 0 if the file is unreadable, or if a crash or corruption left it without a format
  * number.
  */
-async function readFormat(disk: Disk, path: string): Promise<number> {
+export async function readFormat(disk: Disk, path: string): Promise<number> {
   const file = await disk.open(path, 'read');
   try {
     const bytes = new Uint8Array(32);
