@@ -85,8 +85,7 @@ export function toAncestor({ wallMs, counter, actor }: Dot): Ancestor {
 export function lastWriteTime(version: VersionWithHistory): HlcTime {
   const { history } = version;
   if (history === undefined) return originalWriteTime(version);
-  // compat(level 4): at this level a rewrite has no `written` field, so use the timestamp of its first ancestor.
-  return history.written ?? (history.isRewrite ? history.ancestors[0] : undefined) ?? version;
+  return history.written ?? version;
 }
 
 /**

@@ -46,9 +46,17 @@ test('fields are hidden in the bytes that level 4 has stored', () => {
 });
 
 test('a rewrite needs no entry for the time of the version that it repeats', () => {
-  const again = stored(50, nextHistory(stored(40, nextHistory(first, true)), true));
-  assert.equal(again.history?.written, undefined);
+  const history = nextHistory(stored(40, nextHistory(first, true)), true);
+  const again = stored(50, history);
+  assert.equal(again.length, stored(50, { ...history, written: undefined }).length);
+  assert.deepEqual(again.history?.written, { wallMs: 10, counter: 0 });
   assert.equal(lastWriteTime(again).wallMs, 10);
+});
+
+test('such a rewrite keeps that time although a later release has given it other tagged fields', () => {
+  const history = { ...nextHistory(first, true), written: undefined, lastTransaction };
+  const { bytes } = encodeRecord({ key, dot: dotAt(40), history }, crc32, murmur3);
+  assert.deepEqual(decodeRecord(bytes, murmur3).history?.written, { wallMs: 10, counter: 0 });
 });
 
 test('hidden fields displace the oldest ancestors', () => {

@@ -35,6 +35,12 @@ export function decodeLegacyFields(history: History): History {
   };
 }
 
+/** A rewrite of that level has no `written` if it equals the timestamp of the first ancestor. That stays so if the version became a stub. */
+export function withImpliedWriteTime(rewrite: History): History {
+  const [repeated] = rewrite.ancestors;
+  return { ...rewrite, written: repeated && { wallMs: repeated.wallMs, counter: repeated.counter } };
+}
+
 function isRealAncestor({ wallMs }: Ancestor): boolean {
   return wallMs <= realAncestorMsMax;
 }

@@ -43,7 +43,8 @@ const history = fc
     ...(writtenMs === null ? {} : { written: { wallMs: writtenMs, counter: 1 } }),
     ancestors: ancestors.map((each) => ({ ...each })),
     isComplete,
-    isRewrite,
+    // A rewrite without `written` is a format of level 4 (legacy-fields.test.ts).
+    isRewrite: isRewrite && writtenMs !== null,
   }));
 // Only a consensus version can be a tree.
 const anyFields: fc.Arbitrary<Required<VersionFields>> = fc
