@@ -65,7 +65,10 @@ async function findPendingWork(
     const floorReasons = new Set(api.floor().partitions.map(({ reason }) => reason));
     return [
       ...api.peers().flatMap((peer) => (peer.up ? [] : [`${id} considers ${peer.id} down`])),
-      ...(store.commits.heldKeys.isEmpty ? [] : [`${id} is still in doubt about a direct commit`]),
+      // compat(0.12.0): its store has no direct commits.
+      ...(node.runsEarlierRelease || store.commits.heldKeys.isEmpty
+        ? []
+        : [`${id} is still in doubt about a direct commit`]),
       ...store.hints().map(({ target }) => `${id} still has hints for ${target}`),
       ...(store.status().lossReason === false
         ? []
