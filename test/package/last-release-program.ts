@@ -1,4 +1,4 @@
-/** A program that follows the client library's manual of 0.11.0. It must keep compiling and running unchanged. */
+/** A program that follows the client library's manual of the last release. It must keep compiling and running unchanged. */
 
 import assert from 'node:assert/strict';
 import { connect, StoreError, type Client, type Held } from '../../src/client/client.ts';

@@ -78,7 +78,7 @@ test(
     const current = scripts.map(read);
     const older = '# older\r\ninstall_machine a 10.0.0.1\r\ninstall_machine b db.example.org\r\n';
     for (const path of [...scripts, 'a/mini-dynamo.service']) writeFileSync(join(cwd, path), older);
-    assert.match(init('.', '--renew', 'c'), /init \. --scripts\n {2}sh install-all\.sh c=10\.0\.0\.3\n/);
+    assert.match(init('.', '--renew', 'c'), /\n {2}sh install-all\.sh c=10\.0\.0\.3\n/);
     assert.match(init('.', '--scripts'), new RegExp(`^Updated ${scripts.join(', ')}\\. `));
     assert.deepEqual(scripts.map(read), current);
     assert.equal(read('a/mini-dynamo.service'), older);

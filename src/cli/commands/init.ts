@@ -12,7 +12,6 @@ import { credentialsVariable } from '../../program/api-client/credentials.ts';
 import { UsageFailure } from '../../program/command-failure.ts';
 import {
   addMachines,
-  canInstallByName,
   createCluster,
   installAllScript,
   installProxyScript,
@@ -187,7 +186,7 @@ async function init(folder: string, args: readonly string[], options: InitOption
     const renewed = await renew(folder, { args, hosts });
     if (release === undefined) {
       printLine('To install them, run:\n');
-      await printInstallCommands(folder, renewed, []);
+      printInstallCommand(folder, renewed, []);
     }
   } else {
     await (release === undefined
@@ -332,7 +331,7 @@ async function add(folder: string, machines: readonly Machine[], hosts: readonly
   await addMachines(folder, machines, hosts);
   printLine(`${folder} now contains a folder for ${machines.map(({ name }) => name).join(', ')}.`);
   printPrerequisites();
-  await printInstallCommands(folder, machines, [packageFile]);
+  printInstallCommand(folder, machines, [packageFile]);
   const copiesAdvice = await formatCopiesAdvice(folder);
   if (copiesAdvice !== undefined) printLine(`\n${copiesAdvice}`);
   const configArgs = ['--config', join(folder, 'nodes.json')];
@@ -348,12 +347,11 @@ function printPrerequisites(): void {
   printLine(`Save either as ${packageFile}, then run:\n`);
 }
 
-async function printInstallCommands(
+function printInstallCommand(
   folder: string,
   machines: readonly Machine[],
   packages: readonly string[],
-): Promise<void> {
-  if (!(await canInstallByName(folder))) printLine(`  ${formatCommandLine('init', folder, '--scripts')}`);
+): void {
   const targets = machines.map(({ name, address }) => `${name}=${address.host}`);
   printLine(`  sh ${[shellQuote(join(folder, installAllScript)), ...packages, ...targets].join(' ')}`);
 }

@@ -317,14 +317,6 @@ async function buildMachineFiles(
   };
 }
 
-/** Whether the folder's `install-all.sh` takes the names of machines, which that of 0.11.0 does not. */
-export async function canInstallByName(folder: string): Promise<boolean> {
-  return (
-    existsSync(join(folder, installAllScript)) &&
-    (await readText(folder, installAllScript)).includes('for machine;')
-  );
-}
-
 /** Names and hosts need no quoting (`machines.ts`). */
 function formatInstallLine({ name, address }: Machine): string {
   return `install_machine ${name} ${address.host}`;

@@ -143,8 +143,8 @@ export class RecordValidator {
   }
 
   /**
-   * Refuses a plain write of a key that belongs to a key group, because reads look for that key only in the group's record. A node that
-   * runs an earlier release may send such a write, if the group was enabled while the write was queued there.
+   * Refuses a plain write of a key that belongs to a key group, because reads look for that key only in the group's record. The group may
+   * have been enabled while the write was on its way.
    */
   #checkUngrouped(record: StoredRecord): void {
     if (!this.#groupKeys.has(record)) return;

@@ -58,7 +58,7 @@ export function createPlannedCluster(
     config: {
       clusterName: 'simulated',
       partitions: plan.partitions,
-      partitioner: plan.upgradedAtMicros === undefined ? plan.partitioner : undefined,
+      partitioner: plan.partitioner,
       quorum: plan.quorum,
       quorumMode: plan.quorumMode,
       valueBytesMax: 1 << 20,

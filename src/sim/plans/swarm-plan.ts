@@ -41,7 +41,7 @@ export interface SwarmPlan {
   /** The number of zones, over which the nodes are spread round-robin; 1 if zones are not used. With workers, each machine is a zone. */
   readonly zones: number;
   readonly partitions: number;
-  /** `murmur3` if absent. A rolling upgrade always uses `murmur3`, the only partitioner of earlier releases. */
+  /** `murmur3` if absent. */
   readonly partitioner?: PartitionerName | undefined;
   readonly quorum: QuorumSettings;
   readonly quorumMode: NodeConfig['quorumMode'];

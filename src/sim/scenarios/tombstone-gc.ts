@@ -148,13 +148,11 @@ async function runScenario({ world, plan, openStore, history }: ScenarioRun): Pr
 }
 
 /**
- * A single node, or one of an earlier release, mints from a future clock bound without waiting for it (node-clock.ts). Tombstones with such
+ * A single node mints from a future clock bound without waiting for it (node-clock.ts). Tombstones with such
  * timestamps stay until the floors have passed them.
  */
 export async function awaitFutureTimestamps(cluster: SimCluster): Promise<void> {
-  // Some earlier releases do not tell their timestamp.
-  const currentNodes = cluster.nodes.filter(({ runsEarlierRelease }) => !runsEarlierRelease);
-  const newestMs = Math.max(...currentNodes.map(({ api }) => api?.timestampNow() ?? 0));
+  const newestMs = Math.max(...cluster.nodes.map(({ api }) => api?.timestampNow() ?? 0));
   if (newestMs <= latestWallMs(cluster)) return;
   await cluster.waitUntil(
     () => cluster.nodes.every((node) => hasFloorPassed(node, newestMs)),

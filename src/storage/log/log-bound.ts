@@ -7,8 +7,6 @@
  *
  * The bound is raised once for each segment, after the first fsync of its batches. Under durability `always`, that precedes their
  * acknowledgement. Under the other modes, the loss of a segment that was never fsynced looks like a power cut.
- *
- * Releases before 0.6.0 ignore the file. If one of them rebuilds a shorter log after a downgrade, the next upgrade costs a resync.
  */
 
 import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';

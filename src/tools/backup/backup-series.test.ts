@@ -33,11 +33,8 @@ async function begin(folder: string, name: string): Promise<string> {
   return backup;
 }
 
-async function finish(
-  backup: string,
-  cluster: { readonly id?: string; readonly address?: string },
-): Promise<void> {
-  const { address = 'n1:9001', ...head } = cluster;
+async function finish(backup: string, head: { readonly id?: string }): Promise<void> {
+  const address = 'n1:9001';
   const member = { id: 'n1' as NodeId, zone: '', weight: 1, address, clients: address };
   const record = createInitialRecord([member], { partitions: 4, replicas: 1, level: latestLevel, ...head });
   await writeManifest(backup, { made: '', replicas: 1, record, nodes: [{ id: member.id, files: [] }] });
@@ -88,13 +85,13 @@ test('backups with another cluster id, without one, or with an unreadable manife
   );
 });
 
-test('a cluster without an id prunes the backups without an id that have its members', async (context) => {
+test('a cluster without an id prunes nothing, since it cannot tell its own backups', async (context) => {
   const folder = await temporaryFolder(context);
-  const clusters = [{}, { address: 'elsewhere:9001' }, { id: shop }, {}];
+  const clusters = [{}, { id: shop }, {}];
   for (const [index, cluster] of clusters.entries())
     await finish(await begin(folder, day(index + 1)), cluster);
-  const { removed } = await new BackupSeries(folder, undefined).rotate(day(4), 1);
-  assert.deepEqual(removed, [join(folder, day(1))]);
+  const { removed } = await new BackupSeries(folder, undefined).rotate(day(3), 1);
+  assert.deepEqual(removed, []);
 });
 
 test('an unfinished backup is removed only once its writer is gone', async (context) => {

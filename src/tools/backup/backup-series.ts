@@ -29,15 +29,6 @@ export interface PruneResult {
   readonly retained: readonly { readonly folder: string; readonly reason: string }[];
 }
 
-/** The cluster that a backup is of. Clusters from the same nodes file differ only in `id`. */
-interface ClusterIdentity {
-  readonly id: string | undefined;
-  /** The fingerprint of the initial placement. */
-  readonly placementFingerprint: number;
-  /** The id and the address of each member. */
-  readonly members: readonly string[];
-}
-
 export class BackupSeries {
   readonly #folder: string;
   readonly #suffix: string;
@@ -88,13 +79,13 @@ export class BackupSeries {
   /** Points `latest` at the finished backup `name`, and prunes the backups of its cluster to the newest `keepCount`. */
   async rotate(name: string, keepCount: number): Promise<PruneResult> {
     await this.#linkLatest(name);
-    const identity = await readClusterIdentity(join(this.#folder, name));
+    const { id } = (await readManifest(join(this.#folder, name))).record;
     const sameClusterFolders: string[] = [];
     const retained: PruneResult['retained'][number][] = [];
     // The new backup is treated as the newest, even if the clock was set back.
     for (const otherName of (await this.#listBackups()).filter((candidate) => candidate !== name)) {
       const folder = join(this.#folder, otherName);
-      const reason = await reasonToKeep(folder, identity);
+      const reason = await reasonToKeep(folder, id);
       if (reason === undefined) sameClusterFolders.push(folder);
       else retained.push({ folder, reason });
     }
@@ -157,29 +148,16 @@ async function removeIfUnused(folder: string): Promise<boolean> {
   }
 }
 
-async function readClusterIdentity(folder: string): Promise<ClusterIdentity> {
-  const { id, founding: placementFingerprint, members } = (await readManifest(folder)).record;
-  return { id, placementFingerprint, members: members.map((member) => `${member.id} ${member.address}`) };
-}
-
 /**
- * Why a backup must not be pruned by the cluster `current`; undefined if it is of that cluster. A restored cluster has a new id and may run
+ * Why a backup must not be pruned by the cluster `clusterId`; undefined if it is of that cluster. A restored cluster has a new id and may run
  * beside the original, so it cannot claim the backups from before the restore.
  */
-async function reasonToKeep(folder: string, current: ClusterIdentity): Promise<string | undefined> {
+async function reasonToKeep(folder: string, clusterId: string | undefined): Promise<string | undefined> {
   if (!existsSync(join(folder, manifestName))) return 'it is unfinished, and may still be written';
-  const other = await readClusterIdentity(folder).catch(() => undefined);
-  if (other === undefined) return `its ${manifestName} cannot be read`;
-  if (other.id !== undefined) {
-    return other.id === current.id
-      ? undefined
-      : `it has the cluster id ${other.id}: it is of another cluster, or from before a restore`;
-  }
-  // A cluster below compatibility level 5 has no id, and must still be able to prune its backups.
-  const looksLikeSameCluster =
-    other.placementFingerprint === current.placementFingerprint &&
-    other.members.some((member) => current.members.includes(member));
-  return current.id === undefined && looksLikeSameCluster
-    ? undefined
-    : 'it has no cluster id, so it may be of another cluster';
+  const manifest = await readManifest(folder).catch(() => undefined);
+  if (manifest === undefined) return `its ${manifestName} cannot be read`;
+  const { id } = manifest.record;
+  if (id === undefined) return 'it has no cluster id, so it may be of another cluster';
+  if (id === clusterId) return undefined;
+  return `it has the cluster id ${id}: it is of another cluster, or from before a restore`;
 }
