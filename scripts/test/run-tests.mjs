@@ -8,6 +8,8 @@
  * or of `gate.mjs`.
  *
  * With `COSTS=1` in the environment, a table shows how many seconds of CPU time each file took.
+ *
+ * `node --test` starts a process for each file, which doubles the CPU time of small files.
  */
 
 import { fork } from 'node:child_process';

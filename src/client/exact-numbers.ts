@@ -5,6 +5,8 @@
  * number that it leaves unchanged is written back with its original text. An unchanged number is recognised by its position: it is in the
  * same field of the same object, or at the same path in a copy. A high-precision number is also recognised by its value, even if it has
  * moved. If several stored numbers round to the same value and the position does not tell them apart, the write is rejected.
+ *
+ * The package `lossless-json` is used neither here nor for the nodes' limits on JSON, because it changes the type of numbers.
  */
 
 import { StoreError } from './store-error.ts';
