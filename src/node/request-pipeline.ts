@@ -20,7 +20,7 @@ import type { NodeContext } from './quorum/node-context.ts';
 import type { NodeOptions } from './node-options.ts';
 import { NotifyingRequests } from './pubsub/key-notifications.ts';
 import type { ClientRequests } from './requests/api/client-request.ts';
-import { ConfirmingRequests } from './coordinator/confirming-requests.ts';
+import { ConfirmingRequests } from './coordinator/write-confirmation.ts';
 import { Coordinator } from './coordinator/coordinator.ts';
 import type { DirectCommits } from './transactions/direct/direct-commits.ts';
 import type { NodeServices, EpochState } from './epoch-state.ts';

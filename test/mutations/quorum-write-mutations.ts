@@ -10,10 +10,10 @@ export const quorumWriteMutations: readonly Mutation[] = [
   {
     name: 'w-is-confirmed-after-a-round',
     guarantee: "a write that runs as a Paxos round is on as many disks as its request's w",
-    file: 'src/node/coordinator/confirming-requests.ts',
+    file: 'src/node/coordinator/write-confirmation.ts',
     find: 'outcome.acknowledged >= w',
     replace: 'true',
-    tests: ['src/node/coordinator/confirming-requests.test.ts'],
+    tests: ['src/node/coordinator/write-confirmation.test.ts'],
   },
   {
     name: 'every-owner-gets-a-hint',
