@@ -1,7 +1,7 @@
 /**
  * Builds the layers through which a node's client requests pass, from the frontend inwards:
  *
- * - reads and plain writes: `ConfirmingRequests` → `NotifyingRequests` → the key group layer (`GroupedKeys.requests`) → `Coordinator`;
+ * - reads and plain writes: `GroupedRequests` → `Coordinator`;
  * - atomic updates: `NodeGroups` → `AtomicUpdates`.
  *
  * The layers outlive a change of the cluster record; `switchEpoch` gives them the components of the new epoch.
@@ -18,9 +18,8 @@ import { NodeGroups, type NodeGroupsOptions } from './node-groups.ts';
 import type { NodeApi } from './node-api.ts';
 import type { NodeContext } from './quorum/node-context.ts';
 import type { NodeOptions } from './node-options.ts';
-import { NotifyingRequests } from './pubsub/key-notifications.ts';
 import type { ClientRequests } from './requests/api/client-request.ts';
-import { ConfirmingRequests } from './coordinator/write-confirmation.ts';
+import { WriteConfirmation } from './coordinator/write-confirmation.ts';
 import { Coordinator } from './coordinator/coordinator.ts';
 import type { DirectCommits } from './transactions/direct/direct-commits.ts';
 import type { NodeServices, EpochState } from './epoch-state.ts';
@@ -34,7 +33,7 @@ interface RequestPipelineDependencies {
 }
 
 export class RequestPipeline {
-  /** The outermost layer for reads and plain writes. */
+  /** The entry for reads and plain writes. */
   readonly requests: ClientRequests;
   readonly groups: NodeGroups;
   readonly coordinator: Coordinator;
@@ -114,12 +113,17 @@ export class RequestPipeline {
       yieldToEventLoop: () => yieldToEventLoop(services.clock),
     };
     this.countKeys = (request) => countKeys(countOptions, request);
-    this.requests = new ConfirmingRequests({
-      nextLayer: new NotifyingRequests(services.messages.keyNotifications, this.groups.requests),
+    const confirmation = new WriteConfirmation({
       records: coordinator,
       groupKeys,
       nodeContext: () => epochState().nodeContext,
     });
+    const { keyNotifications } = services.messages;
+    this.requests = {
+      get: (reads) => this.groups.requests.get(keyNotifications.trackReads(reads)),
+      put: (writes) => this.groups.requests.put(confirmation.attach(writes)),
+      flushAfter: (work) => coordinator.flushAfter(work),
+    };
   }
 
   switchEpoch(nodeContext: NodeContext): void {

@@ -8,42 +8,28 @@
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import { copyKey, keyBytes, keyView } from '../../core/record/key-bytes.ts';
 import type { NodeContext } from '../quorum/node-context.ts';
-import {
-  readOnce,
-  withWriteCallback,
-  type ClientRequests,
-  type ReadRequest,
-  type WriteRequest,
-} from '../requests/api/client-request.ts';
+import { readOnce, withWriteCallback, type ClientRequests, type WriteRequest } from '../requests/api/client-request.ts';
 import type { WriteOutcome } from '../requests/api/request-outcomes.ts';
 
-export interface ConfirmingRequestsOptions {
-  readonly nextLayer: ClientRequests;
+export interface WriteConfirmationOptions {
   /** Reads whole records, below the key group layer. */
   readonly records: Pick<ClientRequests, 'get'>;
   readonly groupKeys: Pick<GroupKeys, 'has' | 'groupOf'>;
   readonly nodeContext: () => NodeContext;
 }
 
-export class ConfirmingRequests implements ClientRequests {
-  readonly #options: ConfirmingRequestsOptions;
+export class WriteConfirmation {
+  readonly #options: WriteConfirmationOptions;
 
-  constructor(options: ConfirmingRequestsOptions) {
+  constructor(options: WriteConfirmationOptions) {
     this.#options = options;
   }
 
-  get(reads: readonly ReadRequest[]): void {
-    this.#options.nextLayer.get(reads);
-  }
-
-  put(writes: readonly WriteRequest[]): void {
+  /** Returns the writes. Those with a `w` of their own are replaced by copies, which report their outcome only after the wait. */
+  attach(writes: readonly WriteRequest[]): readonly WriteRequest[] {
     let hasOwnW = false;
     for (const { options } of writes) hasOwnW ||= options?.w !== undefined;
-    this.#options.nextLayer.put(hasOwnW ? writes.map((write) => this.#withConfirmation(write)) : writes);
-  }
-
-  flushAfter(work: () => void): void {
-    this.#options.nextLayer.flushAfter(work);
+    return hasOwnW ? writes.map((write) => this.#withConfirmation(write)) : writes;
   }
 
   #withConfirmation(write: WriteRequest): WriteRequest {

@@ -36,7 +36,7 @@ import {
   type MultiKeyUpdateRequest,
   type UpdateInput,
 } from '../requests/api/update-request.ts';
-import { readOnce, type ClientRequests } from '../requests/api/client-request.ts';
+import { readOnce } from '../requests/api/client-request.ts';
 import { mergeBranches } from '../coordinator/coordinate-branches.ts';
 import { listGroupBranches } from './group-branches.ts';
 import { readGroupRange } from './group-range.ts';
@@ -77,7 +77,7 @@ export interface GroupedKeysOptions {
 const retrySignal = Symbol('again');
 
 export class GroupedKeys implements Pick<UpdateApi, 'updateKeys'>, Pick<KeyValueApi, 'watch' | 'scan'> {
-  readonly requests: ClientRequests;
+  readonly requests: GroupedRequests;
   /** Migrates the keys that were written before their group was configured. */
   readonly keyMigration: KeyMigration;
   readonly #recordRequests: GroupedKeysOptions['records'];
@@ -134,7 +134,7 @@ export class GroupedKeys implements Pick<UpdateApi, 'updateKeys'>, Pick<KeyValue
     };
     this.#groupScan = new GroupScan(this.#scanOptions);
     this.requests = new GroupedRequests({
-      nextLayer: () => records.requests,
+      records: records.requests,
       keys,
       writes,
       groupOf: (key) => this.groupOf(key),

@@ -26,7 +26,8 @@ import type { KeySnapshot, readSnapshot } from '../transactions/snapshot-read.ts
 import type { UpdateApi } from '../requests/api/client-api.ts';
 
 export interface GroupedRequestsOptions {
-  readonly nextLayer: () => ClientRequests;
+  /** Serves the keys outside groups. */
+  readonly records: Pick<ClientRequests, 'get' | 'put'>;
   readonly keys: Pick<GroupKeys, 'hasGroups'>;
   readonly writes: GroupWrites;
   readonly groupOf: (key: KeyBytes) => Uint8Array | undefined;
@@ -41,7 +42,7 @@ interface GroupBatch<Request> {
 /** The reads of one group share their B+tree pages, without a reservation, up to this many bytes per read. */
 const sharedPageBytesPerRead = 64 * 1024;
 
-export class GroupedRequests implements ClientRequests {
+export class GroupedRequests {
   readonly #options: GroupedRequestsOptions;
 
   constructor(options: GroupedRequestsOptions) {
@@ -49,21 +50,17 @@ export class GroupedRequests implements ClientRequests {
   }
 
   get(reads: readonly ReadRequest[]): void {
-    if (!this.#hasGroupedKey(reads)) return this.#options.nextLayer().get(reads);
+    if (!this.#hasGroupedKey(reads)) return this.#options.records.get(reads);
     const { ungrouped, groupBatches } = this.#split(reads, ({ options }) => hasCustomOptions(options));
-    if (ungrouped.length > 0) this.#options.nextLayer().get(ungrouped);
+    if (ungrouped.length > 0) this.#options.records.get(ungrouped);
     for (const { requests } of groupBatches) void this.#serveReads(requests);
   }
 
   put(writes: readonly WriteRequest[]): void {
-    if (!this.#hasGroupedKey(writes)) return this.#options.nextLayer().put(writes);
+    if (!this.#hasGroupedKey(writes)) return this.#options.records.put(writes);
     const { ungrouped, groupBatches } = this.#split(writes, () => false);
-    if (ungrouped.length > 0) this.#options.nextLayer().put(ungrouped);
+    if (ungrouped.length > 0) this.#options.records.put(ungrouped);
     for (const { groupKey, requests } of groupBatches) this.#options.writes.add(groupKey, requests);
-  }
-
-  flushAfter(work: () => void): void {
-    this.#options.nextLayer().flushAfter(work);
   }
 
   #hasGroupedKey(requests: readonly ClientRequest<never>[]): boolean {

@@ -21,12 +21,7 @@ import type {
   CurrentValue,
   KeyMutation,
 } from '../requests/api/update-request.ts';
-import {
-  withReadCallback,
-  type ClientRequests,
-  type ReadRequest,
-  type WriteRequest,
-} from '../requests/api/client-request.ts';
+import { withReadCallback, type ReadRequest, type WriteRequest } from '../requests/api/client-request.ts';
 import type { StoredRecord } from '../../core/record/record.ts';
 import type { EvictionListener } from '../../storage/caches/store-caches.ts';
 import { InternalChannel, type MessageBus } from './internal-channel.ts';
@@ -172,6 +167,12 @@ export class KeyNotifications implements WriteListener {
     this.#notify(mutations.flatMap(toChangeEntries));
   }
 
+  /** Returns the reads. Those of tracked keys are replaced by copies, which report to `accessListener` if they find a value. */
+  trackReads(reads: readonly ReadRequest[]): readonly ReadRequest[] {
+    const { accessListener } = this;
+    return accessListener === undefined ? reads : reads.map((read) => trackRead(read, accessListener));
+  }
+
   /** Runs an atomic update, and reports the keys that it has only read to `accessListener`. */
   trackUpdateAccesses<Result>(
     request: MultiKeyUpdateRequest<Result>,
@@ -303,32 +304,6 @@ export class KeyNotifications implements WriteListener {
     if (!isInSequence) this.#reportGap(node);
     this.#floorMsByPeer.set(node, this.#tombstoneFloorMs);
     this.#notifyListeners(changes);
-  }
-}
-
-/** Reports the keys that are read to `KeyNotifications.accessListener`. */
-export class NotifyingRequests implements ClientRequests {
-  readonly #notifications: KeyNotifications;
-  readonly #nextLayer: ClientRequests;
-
-  constructor(notifications: KeyNotifications, next: ClientRequests) {
-    this.#notifications = notifications;
-    this.#nextLayer = next;
-  }
-
-  get(reads: readonly ReadRequest[]): void {
-    const { accessListener } = this.#notifications;
-    this.#nextLayer.get(
-      accessListener === undefined ? reads : reads.map((read) => trackRead(read, accessListener)),
-    );
-  }
-
-  put(writes: readonly WriteRequest[]): void {
-    this.#nextLayer.put(writes);
-  }
-
-  flushAfter(work: () => void): void {
-    this.#nextLayer.flushAfter(work);
   }
 }
 

@@ -28,7 +28,11 @@ export function withGroups(node: MemoryNode, names: readonly string[]): NodeApi 
   });
   const { requests } = grouped;
   const overrides: Partial<FrontendNodeApi> = {
-    requests,
+    requests: {
+      get: (reads) => requests.get(reads),
+      put: (writes) => requests.put(writes),
+      flushAfter: (work) => node.requests.flushAfter(work),
+    },
     get: (request) => new Promise((resolve) => requests.get([createRead(murmur3, request, resolve)])),
     put: (request) => new Promise((resolve) => requests.put([createWrite(murmur3, request, resolve)])),
     delete: (request) => new Promise((resolve) => requests.put([createDelete(murmur3, request, resolve)])),
