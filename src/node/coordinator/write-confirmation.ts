@@ -8,7 +8,12 @@
 import type { GroupKeys } from '../../core/groups/group-keys.ts';
 import { copyKey, keyBytes, keyView } from '../../core/record/key-bytes.ts';
 import type { NodeContext } from '../quorum/node-context.ts';
-import { readOnce, withWriteCallback, type ClientRequests, type WriteRequest } from '../requests/api/client-request.ts';
+import {
+  readOnce,
+  withWriteCallback,
+  type ClientRequests,
+  type WriteRequest,
+} from '../requests/api/client-request.ts';
 import type { WriteOutcome } from '../requests/api/request-outcomes.ts';
 
 export interface WriteConfirmationOptions {

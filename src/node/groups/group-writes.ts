@@ -25,12 +25,7 @@ import {
 } from '../requests/api/update-request.ts';
 import { withWriteCallback, type WriteRequest } from '../requests/api/client-request.ts';
 import { findDropCause, type WaitingClient } from '../requests/admission/departed-clients.ts';
-import {
-  clientGoneRefusal,
-  deadlineRefusal,
-  validateValue,
-  toRefusal,
-} from '../requests/api/write-validation.ts';
+import { validateValue, toRefusal } from '../requests/api/write-validation.ts';
 
 /** Measures how long writes are queued, and counts the writes that time out in the queue. */
 export interface QueueClock {
@@ -123,7 +118,7 @@ export class GroupWrites {
       })
       .catch((error: unknown) => ({ kind: 'refused', ...toRefusal(error) }) as const);
     timeline.update();
-    if (isMixed && isRefusedForClient(outcome)) {
+    if (isMixed && outcome.kind === 'refused' && outcome.isDueToClient === true) {
       for (const write of writes) await this.#write([write]);
       return;
     }
@@ -151,13 +146,6 @@ function combineClients(writes: readonly WriteRequest[]): WaitingClient {
       Infinity,
     ),
   };
-}
-
-function isRefusedForClient(outcome: UpdateOutcome<Dots>): boolean {
-  return (
-    outcome.kind === 'refused' &&
-    [clientGoneRefusal, deadlineRefusal].some(({ message }) => message === outcome.message)
-  );
 }
 
 /**

@@ -293,5 +293,7 @@ export type UpdateOutcome<Result> =
       readonly kind: 'refused';
       readonly code: ErrorCode;
       readonly message: string;
+      /** See `Refusal`. */
+      readonly isDueToClient?: true;
       readonly silence?: QuorumFailure | undefined;
     };

@@ -16,6 +16,8 @@ const { keyBytesMax } = limits;
 export interface Refusal {
   readonly code: ErrorCode;
   readonly message: string;
+  /** Set if the client has left or its deadline has passed, so that the same request of another client would have run. */
+  readonly isDueToClient?: true;
 }
 
 export function validateKeyLength({ keyLength }: Pick<KeyBytes, 'keyLength'>): Refusal | undefined {
@@ -87,6 +89,7 @@ export const siblingsRefusal: Refusal = {
 export const clientGoneRefusal: Refusal = {
   code: 'OVERLOADED',
   message: 'the client disconnected; the request was not executed',
+  isDueToClient: true,
 };
 
 export const stalledNodeRefusal: Refusal = {
@@ -104,6 +107,7 @@ export const stalledDiskRefusal = {
 export const deadlineRefusal: Refusal = {
   code: 'REQUEST_TIMEOUT',
   message: 'the X-Counts-Until deadline passed before the request could start; nothing was changed',
+  isDueToClient: true,
 };
 
 /**
