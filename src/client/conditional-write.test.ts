@@ -52,6 +52,17 @@ test('conditional writes apply once after a redirect, whose target gets no crede
   ]);
 });
 
+test('a conditional write that a node refuses as a bad request is sent once, whatever the message', async () => {
+  let sentCount = 0;
+  const refusal = { code: 'BAD_REQUEST', message: 'parameter "method"', outcome: 'not-applied' };
+  const db = connectThrough('http://a', () => {
+    sentCount++;
+    return Promise.resolve(Response.json(refusal, { status: 400 }));
+  });
+  await assert.rejects(db.put('k', 1, { ifAbsent: true }), { code: 'BAD_REQUEST' });
+  assert.equal(sentCount, 1);
+});
+
 test('a conditional write that is redirected to a page is not taken for a success', async (t) => {
   const { url } = await startClientHarness(t);
   const redirector = await startRedirector(t, `${url}/health#`, 302);

@@ -9,8 +9,9 @@
  *   Node with undici's retries  a request without a body                  an empty body, which Node streams
  */
 
+import type { Failure } from './attempt-failure.ts';
 import { isBun, isDeno, isNode, resendsPost } from './runtime.ts';
-import { createRedirectError, type StoreError } from './store-error.ts';
+import { createRedirectError } from './store-error.ts';
 
 interface Write {
   readonly method: string;
@@ -36,7 +37,8 @@ export function sendOnceOptions(method: string, body: string | Uint8Array | unde
  * then repeats the write at the new address.
  */
 export function toPost<Request extends Write>(request: Request): Request {
-  const fallback = (error: StoreError): Request | undefined => (refusesOverride(error) ? request : undefined);
+  const fallback = (failure: Failure): Request | undefined =>
+    refusesOverride(failure) ? request : undefined;
   // A 301 or 302 turns the `POST` into a `GET`, which succeeds if the redirect has dropped the query, or leads to a login page.
   const extractFailure = ({ status }: { readonly status: number }): object | undefined =>
     status === 204 ? undefined : { error: createRedirectError(status), isRetryable: false };
@@ -44,12 +46,11 @@ export function toPost<Request extends Write>(request: Request): Request {
 }
 
 function overrideMethod<Request extends Write>(request: Request): Request {
-  // `method` comes first, because a node names only the first parameter that it refuses.
   const [keyPath, ...query] = request.path.split('?');
   return { ...request, method: 'POST', path: [`${keyPath}?method=${request.method}`, ...query].join('&') };
 }
 
-/** Whether a node or a proxy has refused `?method=`. */
-function refusesOverride({ code, message }: StoreError): boolean {
-  return code === 'METHOD_NOT_ALLOWED' || message.includes('parameter "method"');
+/** Whether a proxy has refused the `POST`, or a node may have refused the `GET` that a redirect has made of it. */
+function refusesOverride({ error: { code }, redirectUrl }: Failure): boolean {
+  return code === 'METHOD_NOT_ALLOWED' || (code === 'BAD_REQUEST' && redirectUrl !== undefined);
 }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { startCommandHarness } from '../../test/support/frontends/command-harness.ts';
+import { connectThrough } from '../../test/support/frontends/client-harness.ts';
 import { idleClock } from '../../test/support/sim/idle-clock.ts';
 import { lostConnection } from '../../test/support/sim/simulated-fetch.ts';
 import { commands } from '../redis/server/table/command-table.ts';
@@ -58,6 +59,7 @@ test('a command fails over only if it reads, or was certainly not applied', asyn
     ['INCR a', () => new Response('<html>'), 'a unknown'],
     ['INCR a', () => Response.json({ commands: [] }), 'a not-applied'],
     ['SPOP a 99999', error('ERR it was carried out, but the replies are too long'), 'a unknown'],
+    ['SPOP a', () => Response.json({ replies: [{ error: 'ERR', outcome: 'unknown' }] }), 'a unknown'],
     ['DEL a', error('BUSY too much'), 'ab done'],
     ['DEL a b', error('BUSY too much'), 'a unknown'],
     ['MSET a 1 b 2', error('DISK_FULL (1 of 2 keys are known to be set)'), 'a unknown'],
@@ -78,6 +80,49 @@ test('a command fails over only if it reads, or was certainly not applied', asyn
       .catch((failure: unknown) => (failure as StoreError).outcome);
     assert.equal(`${asked} ${outcome}`, expected, command);
   }
+});
+
+test('a read in a transaction is sent again only if the node refuses it together with its EXISTS', async (t) => {
+  const { url } = await startCommandHarness(t);
+  let sentCount = 0;
+  let refusal: string | undefined;
+  const send = async (target: string, init: RequestInit): Promise<Response> => {
+    const isFirstCommand = target.endsWith('/commands') && ++sentCount === 1;
+    return isFirstCommand && refusal !== undefined
+      ? Response.json({ replies: [{ error: refusal }] })
+      : fetch(target, init);
+  };
+  const db = connectThrough(url, send);
+  for (refusal of ['ERR in any words', 'CROSSSLOT in any words']) {
+    sentCount = 0;
+    assert.deepEqual([await db.transact(['k'], () => db.command('EXISTS', 'k')), sentCount], [0, 2]);
+  }
+  [refusal, sentCount] = [undefined, 0];
+  await assert.rejects(
+    db.transact(['k'], () => db.command('GETRANGE', 'k', 'a', 'b')),
+    { code: 'ERR' },
+  );
+  assert.equal(sentCount, 1);
+});
+
+test('a write whose reply is dropped for its size is marked in a field [slow]', async (t) => {
+  const { url } = await startCommandHarness(t);
+  await connect(url).put('long', 'x'.repeat(1_000_000));
+  const reads = Array.from({ length: 200 }, () => ['GET', 'long']);
+  const body = JSON.stringify({ commands: [...reads, ['SET', 'a', 1]] });
+  const response = await fetch(`${url}/commands`, {
+    method: 'POST',
+    headers: { 'Content-Type': 'application/json' },
+    body,
+  });
+  const { replies } = (await response.json()) as { replies: { error: string; outcome?: string }[] };
+  assert.deepEqual(
+    replies.slice(-2).map(({ error, outcome }) => [error.split(',')[0], outcome]),
+    [
+      ['ERR the command was not executed', undefined],
+      ['ERR it was carried out', 'unknown'],
+    ],
+  );
 });
 
 test('the client treats every read-only command as a read, except those with a STORE option', () => {

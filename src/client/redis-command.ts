@@ -18,13 +18,12 @@ export type CommandArgument = string | number | bigint | Uint8Array;
 /** A RESP2 reply. Strings that are not UTF-8 are returned as bytes, and integers beyond 2^53 as strings. */
 export type CommandReply = string | number | null | Uint8Array | StoreError | readonly CommandReply[];
 
-type JsonReply =
-  | string
-  | number
-  | null
-  | { readonly base64: string }
-  | { readonly error: string }
-  | readonly JsonReply[];
+interface JsonError {
+  readonly error: string;
+  readonly outcome?: 'unknown';
+}
+
+type JsonReply = string | number | null | { readonly base64: string } | JsonError | readonly JsonReply[];
 
 /** Read-only commands. A command that is missing here is treated as a write, which is safe. */
 export const readCommands: ReadonlySet<string> = new Set(
@@ -64,38 +63,28 @@ export async function runCommand(
   node?: ClientResponse['node'],
 ): Promise<CommandReply> {
   const reads = readCommands.has(parseCommandName(args)) ? findMissingReads(session, args) : [];
-  try {
-    return await sendCommand(session, args, options, node, reads);
-  } catch (error) {
-    if (reads.length === 0 || !isRefusedAsTransaction(error)) throw error;
-    return await sendCommand(session, args, options, node, []);
-  }
-}
-
-/** The setting `redisTransactions`, or the limit on keys, may forbid a transaction with a command that is allowed on its own. */
-function isRefusedAsTransaction(error: unknown): boolean {
-  return (
-    error instanceof StoreError &&
-    (error.code === 'CROSSSLOT' || /at most \d+ keys atomically/.test(error.message))
-  );
+  return await sendCommand(session, args, options, node, reads);
 }
 
 /** If there are `missingReads`, the command shares a transaction with an `EXISTS` of their keys. */
 async function sendCommand(
   session: ClientSession,
   args: readonly unknown[],
-  { signal, timeoutMs, as, block }: CommandOptions,
+  options: CommandOptions,
   node: ClientResponse['node'] | undefined,
   missingReads: readonly MissingRead[],
 ): Promise<CommandReply> {
+  const { signal, timeoutMs, as, block } = options;
   const name = parseCommandName(args);
   const key = findFirstKey(name, args);
   const isRead = readCommands.has(name);
+  let isTransactionRefused = false;
   const extractFailure = (response: ClientResponse): Failure | undefined => {
     const reply = extractReply(response, missingReads);
     if (reply === undefined) return { error: createRedirectError(response.status), isRetryable: false };
     if (!isErrorReply(reply)) return undefined;
-    const outcome = isRead ? undefined : classifyWriteError(name, args.length - 1, reply.error);
+    isTransactionRefused = missingReads.length > 0 && refusesTransaction(response);
+    const outcome = isRead ? undefined : classifyWriteError(name, args.length - 1, reply);
     const error = toStoreError(reply, { outcome, key });
     // The application defines the errors of its scripts, and may compare their text.
     if (scriptPattern.test(name.replace(/_ro$/, ''))) error.message = reply.error;
@@ -121,8 +110,22 @@ async function sendCommand(
     skipsQueue: block,
     isPublish: name === 'publish' || name === 'spublish',
   };
-  const response = await session.send({ ...request, node, signal, timeoutMs });
-  return decodeReply(extractReply(response, missingReads) ?? null, as);
+  try {
+    const response = await session.send({ ...request, node, signal, timeoutMs });
+    return decodeReply(extractReply(response, missingReads) ?? null, as);
+  } catch (error) {
+    if (!isTransactionRefused) throw error;
+    return await sendCommand(session, args, options, node, []);
+  }
+}
+
+/**
+ * The setting `redisTransactions` (`CROSSSLOT`), or the limit on keys (`ERR`), may forbid a transaction with a command that is allowed on its
+ * own. The error then stands in place of the array of replies.
+ */
+function refusesTransaction(response: ClientResponse): boolean {
+  const reply = parseReply(response) ?? null;
+  return isErrorReply(reply) && ['CROSSSLOT', 'ERR'].includes(parseErrorCode(reply.error));
 }
 
 /** Returns the command's own reply, and marks `missingReads` as seen if any of their keys existed. */
@@ -141,15 +144,18 @@ export function parseCommandName([name]: readonly unknown[]): string {
 }
 
 /** The outcome of a write that got an error reply. */
-function classifyWriteError(name: string, argumentCount: number, error: string): StoreErrorOutcome {
+function classifyWriteError(
+  name: string,
+  argumentCount: number,
+  { error, outcome }: JsonError,
+): StoreErrorOutcome {
   const code = parseErrorCode(error);
   if (scriptPattern.test(name)) return code === 'NOSCRIPT' ? 'not-applied' : 'unknown';
   // MSET, DEL, UNLINK and the FLUSH commands write each key separately, so they can fail after writing some of the keys.
   const isMultiKey = name === 'mset' ? argumentCount > 2 : /^(?:del|unlink)$/.test(name) && argumentCount > 1;
   const mayBePartial = (isMultiKey || /^flush(?:all|db)$/.test(name)) && code !== 'NOPERM';
-  // This prefix means that the command was executed, but its reply was too large. That error has no code of its own, so `http-calls.ts`
-  // keeps the prefix stable.
-  const isApplied = error.startsWith('ERR it was carried out');
+  // The command was executed, but its reply was too large. compat(0.12.0): its nodes say that only in words.
+  const isApplied = outcome === 'unknown' || error.startsWith('ERR it was carried out');
   return code === 'UNKNOWN' || mayBePartial || isApplied ? 'unknown' : 'not-applied';
 }
 
@@ -171,7 +177,7 @@ function parseReply({ body }: ClientResponse): JsonReply | undefined {
   return replies?.[0];
 }
 
-function isErrorReply(reply: JsonReply): reply is { readonly error: string } {
+function isErrorReply(reply: JsonReply): reply is JsonError {
   return typeof reply === 'object' && reply !== null && 'error' in reply;
 }
 
@@ -179,10 +185,7 @@ function parseErrorCode(error: string): string {
   return error.split(' ', 1)[0] ?? '';
 }
 
-function toStoreError(
-  { error }: { readonly error: string },
-  details?: Pick<StoreError, 'outcome' | 'key'>,
-): StoreError {
+function toStoreError({ error }: JsonError, details?: Pick<StoreError, 'outcome' | 'key'>): StoreError {
   return new StoreError(parseErrorCode(error), error, details);
 }
 

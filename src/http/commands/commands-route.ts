@@ -21,6 +21,7 @@ import {
   losslessEncoding,
   ReplyReader,
   type JsonChunks,
+  type ReplyEncoding,
 } from './redis-reply-json.ts';
 import { json, jsonType, route, routeWithCommands, type Route } from '../route.ts';
 
@@ -69,6 +70,7 @@ export function commandsRoutes(
       if (node.timestampNow() > (exchange.clientDeadlineMs ?? Infinity))
         throw new StoreError(deadlineRefusal.code, deadlineRefusal.message);
       const { user, remoteAddress: address, reservation } = exchange;
+      const droppedReplies = new Set<number>();
       const replies = await redis.run({
         calls,
         isTransaction,
@@ -76,16 +78,25 @@ export function commandsRoutes(
         address,
         reservation,
         client: identifyClient(exchange, exchange.clientDeadlineMs),
+        onReplyDropped: (index) => droppedReplies.add(index),
       });
       return {
         type: jsonType,
-        body: await jsonToBuffer(fieldJson('replies', arrayJson(eachReply(replies)))),
+        body: await jsonToBuffer(fieldJson('replies', arrayJson(eachReply(replies, droppedReplies)))),
       };
     },
   );
   return [runRoute, route('GET /commands', 'user', () => json({ commands: redis.commands }))];
 }
 
-function* eachReply(replies: Buffer): Iterable<JsonChunks> {
-  for (const reader = new ReplyReader(replies); !reader.isDone;) yield reader.readJson(losslessEncoding);
+/** For the error that replaces a reply. Its code `ERR` alone would suggest that the command has changed nothing. */
+const droppedReplyEncoding: ReplyEncoding = {
+  ...losslessEncoding,
+  error: (text) => [JSON.stringify({ error: text.toString(), outcome: 'unknown' })],
+};
+
+function* eachReply(replies: Buffer, droppedReplies: ReadonlySet<number>): Iterable<JsonChunks> {
+  const reader = new ReplyReader(replies);
+  for (let index = 0; !reader.isDone; index++)
+    yield reader.readJson(droppedReplies.has(index) ? droppedReplyEncoding : losslessEncoding);
 }

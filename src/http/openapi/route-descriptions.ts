@@ -234,7 +234,8 @@ export const routeDescriptions: Readonly<Partial<Record<string, RouteDescription
     response: eventStreamType,
   },
   'POST /commands': {
-    summary: 'Runs Redis commands.',
+    summary:
+      'Runs Redis commands. An error has `"outcome": "unknown"` if it replaces the reply of a command that was executed.',
     queryCheck: 'handler',
     response: z.object({ replies: z.array(z.unknown()) }),
   },

@@ -28,6 +28,8 @@ export interface GatewayRequest {
   readonly client: GatewayClient | undefined;
   /** The reservation to which the replies are charged. Without it, their memory is not limited. */
   readonly reservation?: Reservation;
+  /** Called for each command that was executed, but whose reply was too large and is replaced by an error. */
+  readonly onReplyDropped?: (index: number) => void;
 }
 
 export interface CommandHelp {

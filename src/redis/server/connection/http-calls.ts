@@ -81,7 +81,8 @@ async function runInSession(session: Session, request: GatewayRequest): Promise<
   if (replies.length > 0 && replies.every(isPastDeadline) && (isTransaction || calls.every(isAllOrNothing)))
     throw new StoreError(deadlineRefusal.code, deadlineRefusal.message);
   const encoder = new ReplyEncoder(firstSlabBytes);
-  for (const reply of replies) {
+  for (const [index, reply] of replies.entries()) {
+    if (reply === tooLargeReply) request.onReplyDropped?.(index);
     encoder.encode(reply, 2);
     if (slices.isExpired) await slices.next();
   }
@@ -126,7 +127,7 @@ function mayWrite(args: readonly Buffer[]): boolean {
 const skippedReply = errorReply(
   'ERR the command was not executed, because the replies to this request exceed the size limit: send fewer commands at once',
 );
-/** Keep the prefix `ERR it was carried out`: the TypeScript client matches it to report the outcome `unknown`. */
+/** compat(0.12.0): its client library knows this error only by the words `ERR it was carried out`. */
 const tooLargeReply = errorReply(
   'ERR it was carried out, but the replies to this request exceed the size limit: send fewer commands at once',
 );
@@ -242,6 +243,7 @@ function checkAtomicReadLimit(calls: readonly Call[]): void {
     reads.reduce((sum, { command, args }) => sum + extractKeys(command, args).length, 0) <= atomicReadKeysMax
   )
     return;
+  // compat(0.12.0): its client library knows this error only by the words `at most … keys atomically`.
   throw new CommandError(
     `ERR a command or transaction over HTTP may read at most ${atomicReadKeysMax} keys atomically`,
   );
