@@ -18,7 +18,7 @@ export function formatForError(arg: Buffer | undefined, bytesMax: number): strin
 }
 
 export function arityError(name: string): CommandError {
-  return new CommandError(`ERR wrong number of arguments for '${name}' command`);
+  return new CommandError(`ERR wrong number of arguments for '${name}' command`, undefined, 'arity');
 }
 
 /** Converts an option or command name to lower case. Input longer than any valid name is truncated. */

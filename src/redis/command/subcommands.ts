@@ -6,7 +6,7 @@
 import { toKeyword, formatForError, arityError, type Args } from './command-args.ts';
 import type { DataCommand, KeyHandler } from './command.ts';
 import { parseArity, defineCommand, type Traits } from './define-command.ts';
-import { arrayReply, CommandError, simpleReply, type Reply } from '../protocol/reply.ts';
+import { arrayReply, CommandError, simpleReply, type Reply, type ErrorReason } from '../protocol/reply.ts';
 
 /** The handlers of subcommands, by lower-case name. A subcommand that is not in the syntax string accepts any number of arguments. */
 export type Subcommands<Context, Result> = Readonly<Record<string, (context: Context, args: Args) => Result>>;
@@ -90,17 +90,18 @@ function splitChoices(syntax: string): readonly string[] {
 }
 
 function unknownSubcommandError(args: Args): CommandError {
-  return subcommandError('unknown subcommand', args);
+  return subcommandError('unknown subcommand', args, 'unknown command');
 }
 
 /** Redis' error for a subcommand with invalid arguments. */
 export function subcommandArityError(args: Args): CommandError {
-  return subcommandError('unknown subcommand or wrong number of arguments for', args);
+  return subcommandError('unknown subcommand or wrong number of arguments for', args, 'arity');
 }
 
-function subcommandError(text: string, [command, name]: Args): CommandError {
+function subcommandError(text: string, [command, name]: Args, reason: ErrorReason): CommandError {
   return new CommandError(
     `ERR ${text} '${formatForError(name, 128)}'. Try ${toKeyword(command).toUpperCase()} HELP.`,
     'latin1',
+    reason,
   );
 }

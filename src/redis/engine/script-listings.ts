@@ -10,7 +10,7 @@ import { matchesGlob } from '../../core/keys/glob.ts';
 import { toBinaryText } from '../../values/text-codec.ts';
 import { listedKeyHeapBytes, listKeys } from '../server/keyspace/key-pages.ts';
 import type { HeldMemory } from '../memory/held-memory.ts';
-import { errorReply, type ErrorReply } from '../protocol/reply.ts';
+import type { ErrorReply } from '../protocol/reply.ts';
 import { scriptScanPagesMax } from '../redis-limits.ts';
 import type { Session } from '../server/session.ts';
 import type { KeyListing, KeyQuery, ReceiverQuery } from '../command/key-handle.ts';
@@ -29,9 +29,11 @@ interface FetchedPage extends KeyListing {
 /** The pages that have been fetched for an operation, by `toQueryKey`. */
 export type Listings = ReadonlyMap<string, FetchedPage>;
 
-export const tooManyListingsReply = errorReply(
-  `ERR a script may list at most ${scriptScanPagesMax} pages of keys; nothing was changed. Return the cursor from the script, and continue in another call`,
-);
+export const tooManyListingsReply: ErrorReply = {
+  kind: 'error',
+  text: `ERR a script may list at most ${scriptScanPagesMax} pages of keys; nothing was changed. Return the cursor from the script, and continue in another call`,
+  reason: 'listing limit',
+};
 
 /**
  * After this many fetches, a script gets the counts of all channels at once. It may publish to very many, or to another one in each run, if

@@ -16,10 +16,10 @@ import type { ReplyBudget } from '../../serving/memory/reply-budget.ts';
 import type { Reservation } from '../../serving/memory/reservation.ts';
 import {
   CommandError,
-  errorReply,
   OperationAbortedError,
   type ProtocolVersion,
   type Reply,
+  type ErrorReply,
 } from '../protocol/reply.ts';
 
 const { clientOutputBytesMax } = clientLimits;
@@ -70,7 +70,11 @@ interface MeteredHandle {
 }
 
 /** The result of a deferred run. It never reaches a client. */
-export const deferredReply = errorReply('ERR the command has to wait for memory');
+export const deferredReply: ErrorReply = {
+  kind: 'error',
+  text: 'ERR the command has to wait for memory',
+  reason: 'deferred',
+};
 const noMemoryRefusal = { code: 'OVERLOADED', message: deferredReply.text } as const;
 
 let meterCount = 0;
@@ -143,9 +147,7 @@ export class OperationMeter implements ReadMemoryBudget {
 
   /** An update is repeated only if the store confirms that the aborted run is its result. An earlier run may have been committed. */
   #shouldRetry(reply: Reply): boolean {
-    return (
-      this.isDeferred && (this.isReadOnly || (reply.kind === 'error' && reply.text === deferredReply.text))
-    );
+    return this.isDeferred && (this.isReadOnly || (reply.kind === 'error' && reply.reason === 'deferred'));
   }
 
   async #retry(attempt: () => Promise<Reply>): Promise<Reply> {
@@ -275,7 +277,7 @@ export class OperationMeter implements ReadMemoryBudget {
     } catch (error) {
       throw new OperationAbortedError(new CommandError(`ERR ${errorMessageOf(error)}`));
     }
-    throw new OperationAbortedError(new CommandError(deferredReply.text));
+    throw new OperationAbortedError(new CommandError(deferredReply.text, undefined, 'deferred'));
   }
 
   /** Grows the reservation, or defers the operation until `growthFactor` times its current need is free. */

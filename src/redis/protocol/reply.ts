@@ -26,6 +26,7 @@ export type Reply =
       readonly isRefusal?: true;
       readonly isFromScript?: true;
       readonly isTooSlow?: true;
+      readonly reason?: ErrorReason;
     }
   /** An integer. Values beyond 2^53 are `bigint`. */
   | { readonly kind: 'integer'; readonly value: number | bigint }
@@ -94,6 +95,9 @@ export interface LazyReply {
 
 export type ErrorReply = Extract<Reply, { readonly kind: 'error' }>;
 
+/** Identifies the errors that other code reacts to, although they share the code `ERR`. It is not sent to clients. */
+export type ErrorReason = 'unknown command' | 'arity' | 'blocking script' | 'deferred' | 'listing limit';
+
 /** The RESP version. */
 export type ProtocolVersion = 2 | 3;
 
@@ -108,17 +112,17 @@ export class CommandError extends Error {
   readonly reply: ErrorReply;
 
   /** `text` starts with the error code, such as `ERR`. */
-  constructor(text: string, encoding?: 'latin1') {
+  constructor(text: string, encoding?: 'latin1', reason?: ErrorReason) {
     super(text);
     this.name = 'CommandError';
-    this.reply = encoding === undefined ? errorReply(text) : { kind: 'error', text, encoding };
+    this.reply = { kind: 'error', text, ...(encoding && { encoding }), ...(reason && { reason }) };
   }
 }
 
 /** Aborts a running operation, such as a script that takes too long. All changes of the operation are discarded. */
 export class OperationAbortedError extends CommandError {
   constructor({ message, reply }: CommandError) {
-    super(message, reply.encoding);
+    super(message, reply.encoding, reply.reason);
   }
 }
 

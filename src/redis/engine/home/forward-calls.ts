@@ -27,7 +27,12 @@ import { errorReply, integerReply, type Reply } from '../../protocol/reply.ts';
 import type { Session, WatchedKey } from '../../server/session.ts';
 import { formatStoreError, writeErrorToReply } from '../store-replies.ts';
 import { disconnectedReply } from '../blocking/blocked-clients.ts';
-import { callsService, type ResponseHeader, type RequestHeader } from './forwarded-call-format.ts';
+import {
+  callsService,
+  type ResponseHeader,
+  type RequestHeader,
+  type ErrorMarks,
+} from './forwarded-call-format.ts';
 
 /** A call, or a transaction. */
 interface ForwardedOperation {
@@ -196,7 +201,7 @@ async function sendBatch(
   for (const name of responseHeader.seenKeys ?? []) session.missingKeys?.names.delete(name);
   const replies = decodeReplies(
     responseParts.slice(0, responseParts.length - responseHeader.changed.length),
-    responseHeader.scriptErrors,
+    responseHeader,
   );
   if (replies.length === 0)
     throw new StoreError('FRAME_INVALID', 'the response of the home region contains no replies');
@@ -244,11 +249,16 @@ function toFailureReply(response: Exclude<ForwardOutcome, { readonly kind: 'answ
     : errorReply(formatStoreError(response.code, response.message));
 }
 
-/** Wraps the replies of a response. `scriptErrors` has the indexes of the errors that scripts have produced. */
-export function decodeReplies(parts: readonly Uint8Array[], scriptErrors: readonly number[]): Reply[] {
+/** Wraps the replies of a response. */
+export function decodeReplies(
+  parts: readonly Uint8Array[],
+  { scriptErrors, listingErrors }: ErrorMarks,
+): Reply[] {
   return parts.map((part, index) => {
     const reply = toEncodedReply(part);
-    return reply.kind === 'error' && scriptErrors.includes(index) ? { ...reply, isFromScript: true } : reply;
+    if (reply.kind !== 'error') return reply;
+    if (scriptErrors.includes(index)) return { ...reply, isFromScript: true };
+    return listingErrors?.includes(index) === true ? { ...reply, reason: 'listing limit' } : reply;
   });
 }
 

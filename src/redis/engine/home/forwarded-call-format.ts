@@ -44,7 +44,7 @@ interface OperationHeader {
 }
 
 /** The header of a response. If there are fewer replies than the request has `steps`, the remaining calls were not started. */
-export interface ResponseHeader {
+export interface ResponseHeader extends ErrorMarks {
   /** The number of replicas that acknowledged the least-replicated write; undefined if nothing was written. */
   readonly holders: number | undefined;
   /**
@@ -52,8 +52,14 @@ export interface ResponseHeader {
    * deleted from a key group. Such a delete leaves no version.
    */
   readonly changed: readonly string[];
-  /** The indexes of the parts that are errors of scripts. */
-  readonly scriptErrors: readonly number[];
   /** Those of the request's `missingKeys` that the calls have seen exist. */
   readonly seenKeys?: readonly string[] | undefined;
+}
+
+/** What the encoding of error replies leaves out. Each field lists indexes of parts. */
+export interface ErrorMarks {
+  /** The errors of scripts. */
+  readonly scriptErrors: readonly number[];
+  /** The errors with the reason `listing limit`; absent if there are none. */
+  readonly listingErrors?: readonly number[] | undefined;
 }

@@ -28,7 +28,12 @@ import { Session, type DatabaseContext } from '../../server/session.ts';
 import { MissingKeys } from '../transactions/missing-keys.ts';
 import { Transaction } from '../transactions/transaction.ts';
 import { BlockedClients } from '../blocking/blocked-clients.ts';
-import { callsService, type ResponseHeader, type RequestHeader } from './forwarded-call-format.ts';
+import {
+  callsService,
+  type ResponseHeader,
+  type RequestHeader,
+  type ErrorMarks,
+} from './forwarded-call-format.ts';
 
 type Args = readonly Buffer[];
 
@@ -62,7 +67,7 @@ export function serveForwardedCalls(server: DatabaseContext): void {
     const responseHeader: ResponseHeader = {
       holders: session.takeMinAckCount(),
       changed: changed.map(([, dot]) => formatDot(dot)),
-      scriptErrors: findScriptErrors(results),
+      ...markErrors(results),
       seenKeys: header.missingKeys?.filter((name) => session.missingKeys?.names.has(name) === false),
     };
     const keys = changed.map(([name]) => Buffer.from(name, 'latin1'));
@@ -126,11 +131,15 @@ export function withAccess(server: DatabaseContext, access: Access): DatabaseCon
   return Object.defineProperty(context, 'databases', toDescriptor(new DatabaseContexts(context)));
 }
 
-/** The indexes of the errors that scripts have produced. An encoded error does not show its origin. */
-export function findScriptErrors(replies: readonly Reply[]): number[] {
-  return replies.flatMap((reply, index) =>
-    reply.kind === 'error' && reply.isFromScript === true ? [index] : [],
-  );
+export function markErrors(replies: readonly Reply[]): ErrorMarks {
+  const scriptErrors: number[] = [];
+  let listingErrors: number[] | undefined;
+  for (const [index, reply] of replies.entries()) {
+    if (reply.kind !== 'error') continue;
+    if (reply.isFromScript === true) scriptErrors.push(index);
+    if (reply.reason === 'listing limit') (listingErrors ??= []).push(index);
+  }
+  return { scriptErrors, listingErrors };
 }
 
 /** Encodes the replies for the client. Replies beyond the size limit of the response are replaced by an error. */

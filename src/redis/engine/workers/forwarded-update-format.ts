@@ -5,7 +5,7 @@
  */
 
 import type { TimelineTotals } from '../../../core/latency/request-timeline.ts';
-import type { RequestHeader } from '../home/forwarded-call-format.ts';
+import type { RequestHeader, ErrorMarks } from '../home/forwarded-call-format.ts';
 
 /** The name changes with the format or its handling. A worker of another release then declines the updates, and their sender runs them. */
 export const updatesService = 'redis-3';
@@ -25,7 +25,7 @@ export interface UpdatesHeader extends RequestHeader {
  */
 export type UpdateResult = 'reply' | number | 'declined';
 
-export interface ResultsHeader {
+export interface ResultsHeader extends ErrorMarks {
   /** The number of replicas that acknowledged the least-replicated write; undefined if nothing was written. */
   readonly acknowledged: number | undefined;
   readonly results: readonly UpdateResult[];
@@ -33,8 +33,6 @@ export interface ResultsHeader {
   readonly hasDroppedWrite?: true | undefined;
   /** For each published message, whether it is for `SSUBSCRIBE`. */
   readonly sharded: readonly boolean[];
-  /** The indexes of the parts that are errors of scripts. */
-  readonly scriptErrors: readonly number[];
   /** Where each update's time went, if the updates were slow or traced. */
   readonly timelines?: readonly TimelineTotals[] | undefined;
 }

@@ -12,12 +12,7 @@ import type { ChannelMessage } from '../../../protocol/pubsub-messages.ts';
 import { clientLimits } from '../../../serving/client-limits.ts';
 import { encodeForwarded, decodeForwarded } from '../../../serving/forwarding/forwarded-message.ts';
 import { alwaysNext, ReplyAccount, Reservation } from '../../../serving/memory/reservation.ts';
-import {
-  decodeCalls,
-  encodeReplies,
-  findScriptErrors,
-  ForwardedSessions,
-} from '../home/serve-forwarded-calls.ts';
+import { decodeCalls, encodeReplies, markErrors, ForwardedSessions } from '../home/serve-forwarded-calls.ts';
 import { RequestPart } from '../../memory/operation-meter.ts';
 import { runForwardedMerge } from '../pipeline/run-merge.ts';
 import { ReplyEncoder } from '../../protocol/reply-encoder.ts';
@@ -86,7 +81,7 @@ export function serveWorkerUpdates(server: DatabaseContext): void {
         results,
         hasDroppedWrite: session.presence.hasDroppedWrite || undefined,
         sharded: messages.map(({ isSharded }) => isSharded),
-        scriptErrors: findScriptErrors(replies),
+        ...markErrors(replies),
         timelines: mayBeReported(server, startedAtMs) ? timelines.map((each) => each.toTotals()) : undefined,
       },
       parts: [

@@ -217,10 +217,8 @@ class UpdateRouter {
     if (response.kind === 'declined') return [];
     if (response.kind === 'unknown')
       return updates.map(() => errorReply(`UNKNOWN outcome unknown: ${response.message}`));
-    const {
-      header: { acknowledged, results, hasDroppedWrite, scriptErrors, sharded, timelines = [] },
-      parts: responseParts,
-    } = decodeForwarded<ResultsHeader>(response.content);
+    const { header: resultsHeader, parts: responseParts } = decodeForwarded<ResultsHeader>(response.content);
+    const { acknowledged, results, hasDroppedWrite, sharded, timelines = [] } = resultsHeader;
     if (results.length !== updates.length)
       throw new StoreError('FRAME_INVALID', `the response of ${worker} is incomplete`);
     for (const [index, totals] of timelines.entries()) updates[index]?.entry.update.timeline?.include(totals);
@@ -231,7 +229,7 @@ class UpdateRouter {
     if (declinedCount > 0) session.server.observer.count('redis.updates_handed_back', declinedCount);
     const replies = decodeReplies(
       responseParts.slice(0, responseParts.length - 2 * sharded.length),
-      scriptErrors,
+      resultsHeader,
     );
     this.#publish(responseParts.slice(replies.length), sharded);
     let partIndex = 0;

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { mockFastCpuTime } from '../../../../test/support/redis/cpu-time.ts';
 import { call, multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 
 test('a long-running function or script can be killed, and changes nothing', async (context) => {
@@ -51,4 +52,24 @@ test('scripts and functions may say server for redis, or have their own variable
     String(await call(client, `EVAL_RO "return server.call('DEL', KEYS[1])" 1 visits`)),
     /not allowed/,
   );
+});
+
+test('a library that blocks its node while it loads is refused as in Redis', async (context) => {
+  const harness = await startRedisHarness(context);
+  mockFastCpuTime(context);
+  assert.equal(
+    await harness.call('FUNCTION', 'LOAD', '#!lua name=wheels\nwhile true do end'),
+    '-ERR Error registering functions: ERR FUNCTION LOAD timeout\r\n',
+  );
+});
+
+test('a script gets the errors of Redis for a call that names no command, or has too few arguments', async (context) => {
+  const harness = await startRedisHarness(context);
+  for (const [args, expected] of [
+    ["'FLY'", 'Unknown Redis command called from script'],
+    ["'OBJECT', 'FLY', 'k'", 'Unknown Redis command called from script'],
+    ["'GET'", 'Wrong number of args calling Redis command from script'],
+    ["'OBJECT', 'ENCODING'", 'Wrong number of args calling Redis command from script'],
+  ])
+    assert.equal(await harness.call('EVAL', `return redis.pcall(${args})`, '0'), `-ERR ${expected}\r\n`);
 });

@@ -43,7 +43,7 @@ function runToCompletion(work: Sliced<Reply>): Reply {
     while (step.done !== true) step = work.next();
     return step.value;
   } catch (error) {
-    if (error instanceof OperationAbortedError && error.message.includes('stopped after')) {
+    if (error instanceof OperationAbortedError && error.reply.reason === 'blocking script') {
       throw scriptError('Error registering functions: ERR FUNCTION LOAD timeout');
     }
     throw error;

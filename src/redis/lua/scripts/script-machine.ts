@@ -234,11 +234,11 @@ export class ScriptMachine {
       const command = this.#lookupCommand(args);
       return command.scriptVariant ?? command;
     } catch (error) {
-      const { message } = error as Error;
-      if (/^ERR unknown (?:sub)?command/.test(message)) {
+      const reason = error instanceof CommandError ? error.reply.reason : undefined;
+      if (reason === 'unknown command') {
         throw new CommandError('ERR Unknown Redis command called from script');
       }
-      if (message.startsWith('ERR wrong number')) {
+      if (reason === 'arity') {
         throw new CommandError('ERR Wrong number of args calling Redis command from script');
       }
       throw error;

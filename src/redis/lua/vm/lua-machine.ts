@@ -283,10 +283,11 @@ export class LuaMachine {
     if (nowMs <= this.#nextCheckMs) return;
     this.#nextCheckMs = nowMs + clientLimits.timeSliceMsMax;
     if (operationClock.cpuMs() - this.#sliceStartCpuMs > clientLimits.blockingRunMsMax) {
-      // Keep `stopped after` in this message: `load-library.ts` matches it.
       throw new CommandError(
         `ERR the script was stopped after ${clientLimits.blockingRunMsMax} ms of blocking its node, and ` +
           'has changed nothing. Scripts pause automatically, except inside pcall, table.sort, string.gsub or a coroutine',
+        undefined,
+        'blocking script',
       );
     }
     this.#isSliceOver = true;

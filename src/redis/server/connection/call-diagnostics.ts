@@ -4,7 +4,6 @@ import type { RequestExplanation } from '../../../core/latency/request-timeline.
 import type { Token } from '../../../core/ring/token.ts';
 import { extractKeys } from '../../command/command.ts';
 import type { Call } from '../../engine/call.ts';
-import { tooManyListingsReply } from '../../engine/script-listings.ts';
 import type { ErrorReply, Reply } from '../../protocol/reply.ts';
 import {
   isStoreFault,
@@ -91,7 +90,7 @@ export function recordCall(session: Session, finished: FinishedCall): void {
     recent.recordFailure(classifyFailure(error, reply, getCall()), () =>
       toFinishedRequest(session, finished),
     );
-  if (error !== undefined && (code === overLimitCode || isOverListingLimit(error)))
+  if (error !== undefined && (code === overLimitCode || error.reason === 'listing limit'))
     recordOverLimit(session, error, finished);
   if (transaction !== undefined) auditTransaction(session, transaction.calls, reply, tookMs);
   else if (auditedNames.has(name)) auditCall(session, getCall(), reply, tookMs);
@@ -108,11 +107,6 @@ function listKeyUses(session: Session, { transaction, reply, getCall }: Finished
   return transaction === undefined
     ? listCallKeys(session, getCall(), reply)
     : listTransactionKeys(session, transaction, reply);
-}
-
-/** This limit has the code `ERR`, unlike the others. */
-function isOverListingLimit({ text, isFromScript }: ErrorReply): boolean {
-  return isFromScript !== true && text === tooManyListingsReply.text;
 }
 
 function recordOverLimit(session: Session, { text }: ErrorReply, finished: FinishedCall): void {

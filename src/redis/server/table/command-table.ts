@@ -186,6 +186,7 @@ function unknownCommandError(args: readonly Buffer[]): CommandError {
   return new CommandError(
     text + describeModuleAlternative(formatForError(args[0], 128).toLowerCase()),
     'latin1',
+    'unknown command',
   );
 }
 
