@@ -168,10 +168,9 @@ export class PlaygroundRun {
     });
   }
 
-  #recordValue({ micros, key = '', text = '', value }: TraceLine): void {
-    const [, wallMs, counter] = /^(?:hint )?(?:tombstone )?(\d+)-(\d+)-.* durable/.exec(text) ?? [];
+  #recordValue({ micros, key = '', value, wallMs, counter = 0 }: TraceLine): void {
     if (wallMs === undefined) return;
-    const version = `${formatTimestamp(Number(wallMs), Number(counter))} ${key}`;
+    const version = `${formatTimestamp(wallMs, counter)} ${key}`;
     this.#values.set(version, value);
     if (!this.#storedAtMicros.has(version)) this.#storedAtMicros.set(version, micros);
   }

@@ -24,9 +24,10 @@ export interface TraceLine {
   readonly path?: string;
   readonly hintFor?: string;
   readonly event?: string;
-  readonly text?: string;
   readonly key?: string;
   readonly value?: string;
+  readonly wallMs?: number;
+  readonly counter?: number;
 }
 
 /** After an idle gap of this length, the next event starts a new scene. */
@@ -206,17 +207,22 @@ function describeMessage(
 }
 
 /** The sentence for an action of a single node. */
-function describeNodeEvent({ kind, node: subject = '', event, text = '' }: TraceLine): Clause | undefined {
+function describeNodeEvent({
+  kind,
+  node: subject = '',
+  event,
+  what,
+  hintFor: object,
+}: TraceLine): Clause | undefined {
   if (kind === 'process' && event === 'ends') {
     return { subject, name: 'ends', render: (node) => `${node} shuts itself down.` };
   }
   if (kind !== 'store') return undefined;
-  const [, object] = /^hint .* for (\S+) durable$/.exec(text) ?? [];
   if (object !== undefined) {
     const name = `keeps ${subject}`;
     return { subject, object, name, render: (node, target) => `${node} keeps a hint for ${target}.` };
   }
-  if (!text.endsWith(' merged and durable: kept')) return undefined;
+  if (what !== 'kept') return undefined;
   return {
     subject,
     name: 'has',

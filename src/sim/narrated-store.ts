@@ -15,16 +15,27 @@ interface Listeners {
   readonly traceLog: TraceLog | undefined;
 }
 
+interface DurableWrite {
+  readonly what: 'kept' | 'superseded' | 'hint';
+  readonly record: StoredRecord;
+  readonly hintFor?: NodeId;
+}
+
 export function withNarration(node: NodeId, store: Store, { narrator, traceLog }: Listeners): Store {
-  const report = (key: Uint8Array, text: string, record?: StoredRecord): void => {
+  const report = (key: Uint8Array, text: string, write?: DurableWrite): void => {
     if (narrator?.isTracked(key) === true) narrator.log(`${node} ${text}`);
     if (traceLog === undefined) return;
+    const { what, record, hintFor } = write ?? {};
+    const { wallMs, counter } = record?.version.dot ?? {};
     const value = record && formatStoredValue(record);
-    traceLog.add('store', node, { key: formatKey(key), text, value });
+    traceLog.add('store', node, { key: formatKey(key), text, value, what, wallMs, counter, hintFor });
   };
   const reportMerge = (record: StoredRecord, result: MergeResult): void => {
     const outcome = result.changed ? 'kept' : `superseded by ${describeVersion(result.stored)}`;
-    report(record.key, `${describeVersion(record.version)} merged and durable: ${outcome}`, record);
+    report(record.key, `${describeVersion(record.version)} merged and durable: ${outcome}`, {
+      what: result.changed ? 'kept' : 'superseded',
+      record,
+    });
   };
   const reportRun = (
     records: readonly StoredRecord[],
@@ -52,7 +63,11 @@ export function withNarration(node: NodeId, store: Store, { narrator, traceLog }
       }),
     putHint: (target, record) =>
       tap(store.putHint(target, record), () =>
-        report(record.key, `hint ${describeVersion(record.version)} for ${target} durable`, record),
+        report(record.key, `hint ${describeVersion(record.version)} for ${target} durable`, {
+          what: 'hint',
+          record,
+          hintFor: target,
+        }),
       ),
     removeHint: (target, record) =>
       tap(store.removeHint(target, record), () =>

@@ -26,8 +26,11 @@ export function formatProblems(
     const field = issue.path.length === 0 ? 'the file' : formatPath(issue.path);
     if (value === undefined) return [`${field} is missing; it ${issue.message}`];
     // A string in place of a user's entry is probably the password.
-    const name =
-      typeof value === 'string' && issue.message.includes('"password"') ? 'password' : issue.path.at(-1);
+    const isUserEntry =
+      issue.code === 'invalid_type' &&
+      issue.expected === 'object' &&
+      listAllowedFields(issue.path).includes('password');
+    const name = typeof value === 'string' && isUserEntry ? 'password' : issue.path.at(-1);
     return [`${field} is ${formatValue(name, value)}, but ${issue.message}`];
   });
 }

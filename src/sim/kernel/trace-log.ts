@@ -35,7 +35,10 @@ export type TraceKind =
   | 'frame'
   /** A disk operation completes. Fields: `operation`, `path`, `position`, `bytes`. */
   | 'disk'
-  /** A record is merged, read, or stored as a hint. Fields: `key`, `text`, `value` (truncated). */
+  /**
+   * A record is merged, read, or stored as a hint. Fields: `key`, `text`, and for a write `what` (`kept`, `superseded` or `hint`), `value`
+   * (truncated), `wallMs` and `counter` (its timestamp), and `hintFor`.
+   */
   | 'store'
   /** A node logs a message. Fields: `level`, `event`, `message`. */
   | 'log';

@@ -91,7 +91,9 @@ async function runScenario({ world, plan, openStore, history }: ScenarioRun): Pr
   // Also wait for `lossReason` to clear. A node whose disk filled up right after startup has not run anti-entropy yet.
   // Until it does, its "not found" does not count toward a read quorum.
   const hasRecovered = (): boolean =>
-    cluster.nodes.every((node) => describeState(node) === 'open, doubt false');
+    cluster.nodes.every(
+      ({ store }) => store?.status().state === 'open' && store.status().lossReason === false,
+    );
   if (!(await cluster.waitUntil(hasRecovered, recoveryTimeoutMicros))) {
     const states = cluster.nodes.map((node) => `${node.id} is ${describeState(node)}`);
     errors.push(
