@@ -3,11 +3,11 @@ import { test } from 'node:test';
 
 import { createAccess } from '../../test/support/access/known-users.ts';
 import { collect, connectObserved, startClientHarness } from '../../test/support/frontends/client-harness.ts';
-import { MemoryNode } from '../../test/support/frontends/memory-node.ts';
 import { createBudget, exhaust } from '../../test/support/frontends/reply-budgets.ts';
 import { waitTimeoutMs } from '../../test/e2e/wait-timeout.ts';
 import { until } from '../../test/support/wait.ts';
 import { connect, type Client, type Key, type ListOptions } from './client.ts';
+import { startTestNode } from '../../test/support/node/test-node.ts';
 
 async function listPages(db: Client, options: ListOptions): Promise<Key[][]> {
   const { entries, cursor } = await db.list(options);
@@ -120,8 +120,8 @@ test('list is refused unless one group holds every key with the prefix, and says
     [[''], 'any'],
   ];
   for (const [groups, prefix, message] of cases) {
-    const node = new MemoryNode([{ prefix: '{s}notes/', redis: 'newest' }]);
-    const { db } = await startClientHarness(t, { groups, node });
+    const node = await startTestNode(t, { groups, siblings: [{ prefix: '{s}notes/', redis: 'newest' }] });
+    const { db } = await startClientHarness(t, { node });
     await db.put(`${prefix}1`, 1);
     if (message === undefined) assert.deepEqual(await listPages(db, { prefix }), [[`${prefix}1`]]);
     else await assert.rejects(db.list({ prefix }), { code: 'BAD_REQUEST', message });

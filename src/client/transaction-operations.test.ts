@@ -10,10 +10,10 @@ import {
   startClientHarness,
   collect,
 } from '../../test/support/frontends/client-harness.ts';
-import { MemoryNode } from '../../test/support/frontends/memory-node.ts';
 import { RemoteHome } from '../../test/support/frontends/remote-home.ts';
 import { until } from '../../test/support/wait.ts';
 import { connect, type Client, type Transaction } from './client.ts';
+import { startTestNode } from '../../test/support/node/test-node.ts';
 
 function checkOut(tx: Transaction): void {
   tx.add('sold', 2);
@@ -106,7 +106,7 @@ test('only non-blocking writes to named keys that the transaction does not set a
 });
 
 test('operations need write permission for their keys, and cannot read others, also in the home region', async (t) => {
-  const [node, homeNode] = [new MemoryNode(), new MemoryNode()];
+  const [node, homeNode] = [await startTestNode(t), await startTestNode(t)];
   const link = new RemoteHome(node, homeNode);
   const { access } = createAccess({ ada: { write: ['a/'], read: ['sold'] } });
   const { url } = await startClientHarness(t, { node, access });
@@ -131,7 +131,7 @@ test('operations need write permission for their keys, and cannot read others, a
 });
 
 test('a region waits only for the keys that its home region has changed', async (t) => {
-  const [node, homeNode] = [new MemoryNode(), new MemoryNode()];
+  const [node, homeNode] = [await startTestNode(t), await startTestNode(t)];
   const link = new RemoteHome(node, homeNode);
   const { db } = await startClientHarness(t, { node });
   await startClientHarness(t, { node: homeNode });

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { createAccess } from '../../test/support/access/known-users.ts';
-import { MemoryNode } from '../../test/support/frontends/memory-node.ts';
 import { startHarness, type Harness } from '../../test/support/frontends/test-harness.ts';
 import { startRedisHarness } from '../../test/support/redis/test-harness.ts';
 import type { NodeApi } from '../node/node-api.ts';
@@ -10,6 +9,9 @@ import { PrefixTraffic } from '../serving/recent/prefix-traffic.ts';
 import { createRequestHistory } from '../serving/recent/request-history.ts';
 import type { Finding, TrafficPage } from '../api/traffic-schemas.ts';
 import { adviseGroups, listCandidates } from './group-advice.ts';
+import { startTestCluster, startTestNode } from '../../test/support/node/test-node.ts';
+import { withOverrides } from '../sim/with-overrides.ts';
+import { createRecord } from '../../test/support/storage/store-contract-records.ts';
 
 /** Each transaction is a list of keys in Latin-1, separated by spaces. */
 function keepConflicting(traffic: PrefixTraffic, ...transactions: readonly string[]): void {
@@ -39,7 +41,8 @@ async function readProposal(http: Harness, user?: string): Promise<readonly stri
   return findings.flatMap(({ prefixes = [] }) => prefixes);
 }
 
-test('the proposal is the narrowest valid prefix that covers the conflicts, and never empty', () => {
+test('the proposal is the narrowest valid prefix that covers the conflicts, and never empty', async (context) => {
+  const node = await startTestNode(context);
   for (const [groups, ...transactions] of [
     ['b_api_', 'b_api_job_weights b_api_settings', 'b_api_job_weights b_api_job_clients'],
     ['mq:orders', 'mq:orders mq:orders:ready'],
@@ -52,10 +55,10 @@ test('the proposal is the narrowest valid prefix that covers the conflicts, and 
     ['a:', `a:${'b'.repeat(70)}:x a:${'b'.repeat(70)}:y`],
     [undefined, 'stock sold', '@db1/a @db1/b', '@db1/a @db2/b', 'one:key one:key'],
   ] as const)
-    assert.equal(advise(new MemoryNode(), ...transactions)?.groups, groups);
+    assert.equal(advise(node, ...transactions)?.groups, groups);
 });
 
-test('a few conflicts are enough only if they are slow', () => {
+test('a few conflicts are enough only if they are slow', async (context) => {
   const traffic = new PrefixTraffic();
   for (const nowMs of [5_000, 10_000]) {
     for (const [prefix, timesMs] of Object.entries({ fast: [9, 9, 9], slow: [500, 500], single: [4_000] }))
@@ -63,13 +66,13 @@ test('a few conflicts are enough only if they are slow', () => {
         traffic.recordConflict([Buffer.from(`${prefix}:a`), Buffer.from(`${prefix}:b`)], tookMs);
     traffic.endInterval(nowMs);
   }
-  assert.deepEqual(listCandidates(new MemoryNode(), traffic), [{ prefix: 'slow:', conflicts: 4 }]);
+  assert.deepEqual(listCandidates(await startTestNode(context), traffic), [
+    { prefix: 'slow:', conflicts: 4 },
+  ]);
 });
 
-test('the advice keeps the existing groups, and states the price and the reversible remedy', async () => {
-  const node = new MemoryNode();
-  await node.members.upgrade();
-  await node.members.set({ groups: ['{}', 'bull:'] });
+test('the advice keeps the existing groups, and states the price and the reversible remedy', async (context) => {
+  const [node] = await startTestCluster(context, { groups: ['{}', 'bull:'] });
   const finding = advise(node, 'q:a q:b');
   assert.equal(finding?.command, "mini-dynamo settings --groups '{},bull:,q:'");
   assert.match(
@@ -78,22 +81,23 @@ test('the advice keeps the existing groups, and states the price and the reversi
   );
 });
 
-test('no group is proposed that the settings rule out', () => {
-  const { members } = new MemoryNode();
+test('no group is proposed that the settings rule out', async (context) => {
+  const node = await startTestNode(context);
+  const { members } = node;
   const withSettings = (settings: object): object => ({
-    members: { ...members, settings: { ...members.settings, ...settings } },
+    members: withOverrides(members, { settings: { ...members.settings, ...settings } }),
   });
   for (const overrides of [
     ...[['q:'], ['q:x:'], [''], Array.from('0123456789abcdef')].map((groups) => withSettings({ groups })),
     withSettings({ siblings: [{ prefix: 'q:cart' }] }),
     { caches: { status: () => ({ caches: [{ prefix: 'q:pages:' }] }) } },
-    { members: { ...members, record: { ...members.record, regions: { others: [] } } } },
+    { members: { settings: members.settings, record: { ...members.record, regions: { others: [] } } } },
   ])
-    assert.equal(advise(Object.assign(new MemoryNode(), overrides), 'q:a q:b'), undefined);
+    assert.equal(advise(withOverrides<object>(node, overrides) as NodeApi, 'q:a q:b'), undefined);
 });
 
-test('any prefix reaches the command unchanged, as one printable word in quotes', async () => {
-  const node = new MemoryNode();
+test('any prefix reaches the command unchanged, as one printable word in quotes', async (context) => {
+  const node = await startTestNode(context);
   const unit = fc.constantFrom(...Array.from('a:,;* \'"`$\\[\n\u001b\u202eé😀'));
   const property = fc.property(fc.string({ unit, minLength: 1 }), (prefix) => {
     const { command = '' } = adviseGroups(node, [{ prefix, conflicts: 20 }], () => noRequests) ?? {};
@@ -105,7 +109,7 @@ test('any prefix reaches the command unchanged, as one printable word in quotes'
 });
 
 test('no group is proposed for mostly plain requests, even if another node serves them', async (context) => {
-  const [node, peerNode] = [new MemoryNode(), new MemoryNode()];
+  const [node, peerNode] = await startTestCluster(context);
   const [history, peerHistory] = [createRequestHistory(node), createRequestHistory(peerNode)];
   const peer = await startHarness(context, { node: peerNode, history: peerHistory });
   const redis = await startRedisHarness(context, { node: peerNode, history: peerHistory });
@@ -141,7 +145,7 @@ test('no group is proposed for mostly plain requests, even if another node serve
 
 test('a prefix and its requests are shown only to users who may read its keys', async (context) => {
   const { access } = createAccess({ ops: { isAdmin: true }, watcher: { isMonitor: true, read: ['q:'] } });
-  const history = createRequestHistory(new MemoryNode());
+  const history = createRequestHistory(await startTestNode(context));
   const http = await startHarness(context, { access, history });
   keepConflicting(history.traffic.prefixes, 'secret:a secret:b', 'q:a q:b');
   assert.deepEqual(await readProposal(http, 'ops'), ['secret:', 'q:']);
@@ -152,7 +156,7 @@ test('a prefix and its requests are shown only to users who may read its keys', 
 
 test('slow scripts get a group proposed after two intervals, to users who may read their keys', async (context) => {
   const { access } = createAccess({ ops: { isAdmin: true }, watcher: { isMonitor: true, read: ['x'] } });
-  const node = new MemoryNode();
+  const node = await startTestNode(context);
   const history = createRequestHistory(node);
   const { prefixes } = history.traffic;
   const http = await startHarness(context, { node, access, history });
@@ -172,7 +176,7 @@ test('slow scripts get a group proposed after two intervals, to users who may re
 });
 
 test('commits over HTTP count, if another node wrote their keys meanwhile', async (context) => {
-  const node = new MemoryNode();
+  const node = await startTestNode(context);
   const history = createRequestHistory(node);
   const http = await startHarness(context, { node, history });
   const { mock } = context.mock.method(history.traffic.prefixes, 'recordConflict');
@@ -182,14 +186,9 @@ test('commits over HTTP count, if another node wrote their keys meanwhile', asyn
     return mock.callCount();
   };
   const writeAsPeer = (): Promise<unknown> =>
-    node.local.put({
-      key: Buffer.from('q:a'),
-      value: Buffer.from('2'),
-      wallMs: (node.wallMs += 100),
-      counter: 0,
-      writerId: 'n2',
-      deleted: false,
-    });
+    node.records.set(
+      createRecord({ key: 'q:a', value: '2', wallMs: (node.wallMs += 100), actor: 'n2.test' }),
+    );
   context.mock.method(node, 'isContended', () => true);
   await writeAsPeer();
   node.wallMs += 500;

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { MemoryNode } from '../../test/support/frontends/memory-node.ts';
+import { test, type TestContext } from 'node:test';
 import { until } from '../../test/support/frontends/test-harness.ts';
 import { ManualClock } from '../../test/support/sim/manual-clock.ts';
 import type { NodeId } from '../core/config.ts';
@@ -11,6 +10,9 @@ import { createEventLoop } from '../serving/operations/event-loop.ts';
 import { Traffic } from '../serving/recent/traffic.ts';
 import { metrics, type MetricsSources, type ProcessStats } from './metric-table.ts';
 import { renderMetrics } from './metrics-text.ts';
+import { startTestNode, type TestNode } from '../../test/support/node/test-node.ts';
+import { RequestDurations } from '../node/coordinator/request-durations.ts';
+import { reportSampleStatus } from '../../test/support/frontends/sample-status.ts';
 
 const processStats: ProcessStats = {
   version: '1.2.3',
@@ -28,7 +30,11 @@ const processStats: ProcessStats = {
   disk: { sizeBytes: 5_000, freeBytes: 4_000 },
 };
 
-function linesOf(node: MemoryNode, sources: Partial<MetricsSources> = {}): readonly string[] {
+async function startSampleNode(t: TestContext): Promise<TestNode> {
+  return reportSampleStatus(await startTestNode(t));
+}
+
+function linesOf(node: TestNode, sources: Partial<MetricsSources> = {}): readonly string[] {
   const certificates = { certificateExpiresMs: undefined, clientCertificateExpiresMs: undefined };
   return renderMetrics({
     node,
@@ -48,8 +54,11 @@ function linesForMetric(lines: readonly string[], ...names: readonly string[]): 
   return lines.filter((line) => names.some((name) => new RegExp(`^${name}[ {]`).test(line)));
 }
 
-test('each metric has its help, its type and then its samples, as Prometheus wants them', () => {
-  const lines = linesOf(new MemoryNode(), { certificateExpiresMs: 4_000, clientCertificateExpiresMs: 5_000 });
+test('each metric has its help, its type and then its samples, as Prometheus wants them', async (t) => {
+  const lines = linesOf(await startSampleNode(t), {
+    certificateExpiresMs: 4_000,
+    clientCertificateExpiresMs: 5_000,
+  });
   const sample = /^(\w+?)(?:_bucket|_sum|_count)?(?:\{\w+="[^"\\]*"(?:,\w+="[^"\\]*")*\})? [0-9.e+-]+$/;
   let current = '';
   const served: string[] = [];
@@ -70,15 +79,16 @@ test('each metric has its help, its type and then its samples, as Prometheus wan
   for (const { name, type } of metrics) assert.equal(name.endsWith('_total'), type === 'counter', name);
 });
 
-test('the reply budget shows its use, and the requests that wait or are refused', async () => {
+test('the reply budget shows its use, and the requests that wait or are refused', async (t) => {
   const clock = new ManualClock();
   const replyBudget = new ReplyBudget(
     { bytesMax: 8e6, requestBytesMax: 8e6, waitMsMax: 1_000 },
     createEventLoop(clock),
   );
   const reserve = (): Promise<void> => new Reservation(new ReplyAccount(replyBudget), alwaysNext).wait(5e6);
+  const node = await startSampleNode(t);
   const read = (): string =>
-    linesOf(new MemoryNode(), { replyBudget })
+    linesOf(node, { replyBudget })
       .flatMap((line) => /^mini_dynamo_reply_budget_(.*)/.exec(line)?.[1] ?? [])
       .join(', ');
   await reserve();
@@ -90,11 +100,13 @@ test('the reply budget shows its use, and the requests that wait or are refused'
   assert.match(read(), /waiting 0, waits_total 1, refusals_total 1$/);
 });
 
-test('durations are histograms in seconds, by operation and outcome', () => {
-  const node = new MemoryNode();
-  node.durations.forRead({ kind: 'missing', fingerprint: undefined, answered: 2, required: 2 }).add(0.75);
-  node.durations.forWrite({ kind: 'refused', code: 'CLOCK_SKEW', message: '' }).add(7_000);
-  node.durations.forUpdate({ kind: 'done', result: 1, dot: undefined, acknowledged: 2, required: 2 }).add(20);
+test('durations are histograms in seconds, by operation and outcome', async (t) => {
+  const node = await startSampleNode(t);
+  const durations = new RequestDurations();
+  Object.defineProperty(node, 'durations', { value: durations });
+  durations.forRead({ kind: 'missing', fingerprint: undefined, answered: 2, required: 2 }).add(0.75);
+  durations.forWrite({ kind: 'refused', code: 'CLOCK_SKEW', message: '' }).add(7_000);
+  durations.forUpdate({ kind: 'done', result: 1, dot: undefined, acknowledged: 2, required: 2 }).add(20);
   const lines = linesOf(node);
   const name = 'mini_dynamo_request_duration_seconds';
   const read = 'operation="read",outcome="ok"';
@@ -113,8 +125,8 @@ test('durations are histograms in seconds, by operation and outcome', () => {
   }
 });
 
-test('the metrics that alerts use are present even while they are 0', () => {
-  const node = new MemoryNode();
+test('the metrics that alerts use are present even while they are 0', async (t) => {
+  const node = await startSampleNode(t);
   node.counters = () => ({ 'puts.unknown': 3, 'admission.refused.late': 5, 'admission.refused.full': 2 });
   const names = [
     ...[
@@ -152,8 +164,8 @@ test('the metrics that alerts use are present even while they are 0', () => {
   ]);
 });
 
-test('a partition without a tombstone floor lags from the start of the node', () => {
-  const node = new MemoryNode();
+test('a partition without a tombstone floor lags from the start of the node', async (t) => {
+  const node = await startSampleNode(t);
   const floor = node.floor();
   node.floor = () => ({ ...floor, partitions: floor.partitions.filter(({ floorMs }) => floorMs === 0) });
   const lag = 'mini_dynamo_floor_lag_seconds';
@@ -161,25 +173,35 @@ test('a partition without a tombstone floor lags from the start of the node', ()
   assert.deepEqual(linesForMetric(linesOf(node, { process: undefined }), lag), []);
 });
 
-test('a metric without a value is omitted, and a label is escaped so that it stays on one line', () => {
+test('a metric without a value is omitted, and a label is escaped so that it stays on one line', async (t) => {
   const process = { ...processStats, disk: undefined, version: 'a"b\\c\nd' };
-  const lines = linesOf(new MemoryNode(), { process });
+  const lines = linesOf(await startSampleNode(t), { process });
   assert.deepEqual(linesForMetric(lines, 'mini_dynamo_disk_free_bytes'), []);
   assert.deepEqual(linesForMetric(lines, 'mini_dynamo_build_info'), [
     String.raw`mini_dynamo_build_info{version="a\"b\\c\nd",node_version="26.0.0"} 1`,
   ]);
 });
 
-test('the region lag metrics match GET /cluster/regions', async () => {
-  const node = new MemoryNode();
+test('the region lag metrics match GET /cluster/regions', async (t) => {
+  const node = await startSampleNode(t);
   const lines = (): readonly string[] =>
     linesOf(node).filter((line) => line.startsWith('mini_dynamo_region_'));
   assert.deepEqual(lines(), [], 'there is no other region');
   const { regions } = node.members;
-  await node.members.upgrade();
   const nodes = [{ id: 'u1' as NodeId, address: '127.0.0.1:9011' }];
-  const other = { ...regions.offer(), name: 'us', founding: 7, nodes };
-  await regions.connect({ here: 'eu', home: 'eu', other, isEmpty: false });
+  const lags = { lag: { ms: 2_000, partitions: 0 }, localLag: { ms: 61_000, partitions: 3 } };
+  const other = { name: 'us', founding: 7, nodes };
+  const told = {
+    ...other,
+    ...lags,
+    up: nodes.map(({ id }) => id),
+    silentMs: 0,
+    problem: '',
+    isAuthoritative: true,
+    clockAheadMs: 0,
+  };
+  Object.defineProperty(regions, 'regions', { value: { here: 'eu', home: 'eu', others: [other] } });
+  regions.status = () => [told];
   assert.deepEqual(lines(), [
     'mini_dynamo_region_reached{region="us"} 1',
     'mini_dynamo_region_behind_seconds{region="eu"} 61',
@@ -187,8 +209,6 @@ test('the region lag metrics match GET /cluster/regions', async () => {
     'mini_dynamo_region_behind_partitions{region="eu"} 3',
     'mini_dynamo_region_behind_partitions{region="us"} 0',
   ]);
-  const [told] = regions.status();
-  assert.ok(told !== undefined);
   regions.status = () => [{ ...told, up: [], localLag: undefined, lag: { ms: Infinity, partitions: 8 } }];
   assert.deepEqual(lines(), [
     'mini_dynamo_region_reached{region="us"} 0',

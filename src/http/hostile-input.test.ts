@@ -23,8 +23,8 @@ async function assertOthersServed({ request }: Harness): Promise<void> {
 }
 
 /** The store holds only the value of `assertOthersServed`. */
-function assertNothingStored({ node }: Harness): void {
-  assert.deepEqual([...node.records.keys()], ['other']);
+async function assertNothingStored({ node }: Harness): Promise<void> {
+  assert.deepEqual(await node.records.keys(), ['other']);
 }
 
 /** Sends the same bytes repeatedly until the connection is closed. */
@@ -102,7 +102,7 @@ test('a body of 2 GiB is refused by its declared length', async (t) => {
     'POST /internal/put HTTP/1.1\r\nHost: h\r\nContent-Length: 2147483648\r\n\r\n{',
     413,
   );
-  assertNothingStored(harness);
+  await assertNothingStored(harness);
 });
 
 test('a large body on a request that takes none is not read to its end', async (t) => {
@@ -139,7 +139,7 @@ test('an endless chunked body is cut off at the limit [slow]', async (t) => {
   assert.equal((await client.reply()).status, 413);
   await client.closed();
   assert.ok(worst <= 100_000, `${worst} bytes were held`);
-  assertNothingStored(harness);
+  await assertNothingStored(harness);
   await waitForIdle(harness);
 });
 
@@ -163,7 +163,7 @@ test('a body that never ends times out, dripping or silent', async (t) => {
   assert.equal((await dripping.reply()).status, 408);
   clearInterval(drip);
   await dripping.closed();
-  assertNothingStored(harness);
+  await assertNothingStored(harness);
   await waitForIdle(harness);
 });
 
@@ -245,7 +245,7 @@ test('one request cannot be smuggled inside another', async (t) => {
     501,
   );
   await isRefused(harness, `PUT /kv/b HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n${inner}`, 400);
-  assertNothingStored(harness);
+  await assertNothingStored(harness);
 });
 
 test('nothing runs after a request that made the connection unusable', async (t) => {
@@ -269,7 +269,7 @@ test('a malformed chunk fails its request', async (t) => {
   for (const chunks of ['zz\r\n', '5\r\nhelloXX', '-1\r\n', 'ffffffffffffffffff\r\n']) {
     await isRefused(harness, head + chunks, 400);
   }
-  assertNothingStored(harness);
+  await assertNothingStored(harness);
 });
 
 test('control characters in the request line and headers are refused', async (t) => {

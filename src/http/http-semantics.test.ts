@@ -42,7 +42,7 @@ test('keys that are not valid UTF-8 do not collide', async (t) => {
 test('a record with a timestamp ahead of the clock is refused, and later writes still win', async (t) => {
   const { request, node } = await startHarness(t);
   for (const ts of [node.wallMs + hourMs, Date.UTC(9999, 0)]) {
-    const record = { key: 'k', value: 'aGk=', ts, writer_id: 'n2' };
+    const record = { key: 'k', value: 'aGk=', ts, writer_id: 'n1' };
     const reply = await request('POST', '/internal/put', {
       body: JSON.stringify({ record }),
       headers: { Accept: 'application/json' },
@@ -87,5 +87,5 @@ test('a hint for a node that is not a member is refused', async (t) => {
     assert.equal(reply.status, 400);
     assert.equal(JSON.parse(reply.body.toString()).code, 'UNKNOWN_NODE');
   }
-  assert.equal(node.hinted.length, 0);
+  assert.equal(node.hints().count, 0);
 });

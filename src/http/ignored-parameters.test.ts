@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { startClientHarness } from '../../test/support/frontends/client-harness.ts';
-import { MemoryNode } from '../../test/support/frontends/memory-node.ts';
 import { buildRequest, startHarness } from '../../test/support/frontends/test-harness.ts';
 import { startRedisHarness } from '../../test/support/redis/test-harness.ts';
 import { keyPaths, routeDescriptions, type RouteDescription } from './openapi/route-descriptions.ts';
+import { startTestCluster, startTestNode } from '../../test/support/node/test-node.ts';
 
 function commandBodies(...commands: readonly (readonly string[])[]): Record<string, unknown> {
   return {
@@ -41,7 +41,7 @@ function undeclaredNames(description: RouteDescription | undefined): readonly st
 }
 
 test('every route refuses every parameter of the API that it does not declare', async (t) => {
-  const node = new MemoryNode();
+  const node = await startTestNode(t);
   const redis = (await startRedisHarness(t, { node })).frontend.gateway;
   const refuse = (): never => assert.fail('a refused request must not run');
   const backupSnapshots = { create: refuse, read: refuse, remove: refuse, recordBackup: refuse };
@@ -97,7 +97,7 @@ test('a route accepts foreign names, and refuses a misspelling of its own', asyn
 
 test('a write accepts only the quorum mode in which it runs', async (t) => {
   for (const quorumMode of ['strict', 'sloppy'] as const) {
-    const node = new MemoryNode();
+    const node = await startTestNode(t);
     const ring = { ...node.ring(), quorumMode };
     node.ring = () => ring;
     const { url } = await startClientHarness(t, { node });
@@ -116,7 +116,8 @@ test('a write accepts only the quorum mode in which it runs', async (t) => {
 });
 
 test('a read accepts only the quorum that it meets', async (t) => {
-  const { url } = await startClientHarness(t);
+  const [node] = await startTestCluster(t);
+  const { url } = await startClientHarness(t, { node });
   const reads = {
     '/keys/batch': { method: 'GET', requests: [{ path: '/kv/k' }] },
     '/keys': { changes: [{ key: 'k', if_absent: true }] },
@@ -130,7 +131,8 @@ test('a read accepts only the quorum that it meets', async (t) => {
 });
 
 test('a route that writes refuses a `w` or `regions` that it would not meet', async (t) => {
-  const { db, url } = await startClientHarness(t);
+  const [node] = await startTestCluster(t);
+  const { db, url } = await startClientHarness(t, { node });
   for (const [path, body] of [
     ...Object.entries(writes),
     ...Object.entries(commandBodies(['EVAL', "redis.call('SET', KEYS[1], 'v')", '1', 'k'])),
@@ -168,7 +170,7 @@ test('a request that only reads may have any `w`', async (t) => {
 });
 
 test('a transaction meets the accept quorum, although the configured W is lower', async (t) => {
-  const node = new MemoryNode();
+  const node = await startTestNode(t);
   const ring = { ...node.ring(), quorum: { n: 3, r: 2, w: 1 } };
   node.ring = () => ring;
   const { url } = await startClientHarness(t, { node });
@@ -177,7 +179,8 @@ test('a transaction meets the accept quorum, although the configured W is lower'
 });
 
 test('a route refuses an expiry that it would ignore, and accepts other parameters', async (t) => {
-  const { db, url } = await startClientHarness(t);
+  const [node] = await startTestCluster(t);
+  const { db, url } = await startClientHarness(t, { node });
   for (const [path, body] of Object.entries(writes)) {
     for (const query of ['ttl=5', 'a=1&expires_at=5', 'TTL=5', '%74tl=5', 'EX=5', 'pxat=5'])
       assert.match(await post(`${url}${path}?${query}`, body), /^400 .*is not valid for POST/s, path + query);

@@ -144,8 +144,8 @@ test('a partitioned node marks its replies to publishers, and a limping node doe
   const harness = await startHarness(context);
   const readMark = async (): Promise<string | null> =>
     (await fetch(`${urlOf(harness)}/messages?channel=news`, { method: 'POST' })).headers.get('x-cut-off');
-  Object.assign(harness.node.master, { isCutOff: true });
+  Object.defineProperty(harness.node.master, 'isCutOff', { value: true });
   assert.equal(await readMark(), null);
-  Object.assign(harness.node.master, { isPartitioned: true });
+  Object.defineProperty(harness.node.master, 'isPartitioned', { value: true });
   assert.equal(await readMark(), 'true');
 });

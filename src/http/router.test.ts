@@ -1,14 +1,21 @@
 import assert from 'node:assert/strict';
-import { quorumNotMet } from '../../test/support/frontends/memory-node.ts';
 import { test } from 'node:test';
 import { clientLimits } from '../serving/client-limits.ts';
 import {
+  startClusterHarness,
   buildRequest,
   startHarness,
   type Harness,
   type Reply,
 } from '../../test/support/frontends/test-harness.ts';
 import type { PeerTlsStatus } from './monitoring/status-routes.ts';
+import { quorumNotMet } from '../../test/support/node/intercepted-requests.ts';
+import { startTestCluster } from '../../test/support/node/test-node.ts';
+import {
+  stubMaintenance,
+  traceWithPeerDown,
+  reportSampleStatus,
+} from '../../test/support/frontends/sample-status.ts';
 
 const json = { Accept: 'application/json' };
 
@@ -29,6 +36,12 @@ async function posted(harness: Harness, target: string, body: unknown): Promise<
   return JSON.parse(reply.body.toString());
 }
 
+async function startWithSampleStatus(...options: Parameters<typeof startHarness>): Promise<Harness> {
+  const harness = await startHarness(...options);
+  reportSampleStatus(harness.node);
+  return harness;
+}
+
 test('health is ok in one word, or says what is wrong', async (t) => {
   const { request, node } = await startHarness(t);
   const well = await request('GET', '/health');
@@ -36,28 +49,27 @@ test('health is ok in one word, or says what is wrong', async (t) => {
   assert.equal(well.body.toString(), 'ok');
   assert.equal((await request('GET', '/health', { headers: json })).body.toString(), '{"ok":true}');
   assert.equal((await request('HEAD', '/health')).status, 200);
-  node.currentHealth = { ok: false, code: 'DISK_FULL', message: 'no space left in /data' };
+  node.health = () => ({ ok: false, code: 'DISK_FULL', message: 'no space left in /data' });
   const ill = await request('GET', '/health');
   assert.equal(ill.status, 503);
   assert.equal(ill.body.toString(), 'DISK_FULL: no space left in /data\n');
   const illJson = await request('GET', '/health', { headers: json });
   assert.equal(illJson.status, 503);
-  assert.deepEqual(JSON.parse(illJson.body.toString()), node.currentHealth);
+  assert.deepEqual(JSON.parse(illJson.body.toString()), node.health());
 });
 
 test('ready says which quorum cannot be met', async (t) => {
   const { request, node } = await startHarness(t);
   assert.equal((await request('GET', '/ready')).status, 200);
-  node.currentReadiness = { ready: false, read: true, write: false, message: '1 of 2 nodes for writes' };
+  node.readiness = () => ({ ready: false, read: true, write: false, message: '1 of 2 nodes for writes' });
   const reply = await request('GET', '/ready');
   assert.equal(reply.status, 503);
-  assert.deepEqual(JSON.parse(reply.body.toString()), node.currentReadiness);
+  assert.deepEqual(JSON.parse(reply.body.toString()), node.readiness());
 });
 
 test('a node that only atomic updates need may be restarted, with a warning', async (t) => {
-  const { request, node } = await startHarness(t);
-  const ring = { ...node.ring(), quorum: { n: 3, r: 1, w: 1 } };
-  node.ring = () => ring;
+  const [node] = await startTestCluster(t, { quorum: { n: 3, r: 1, w: 1 } });
+  const { request } = await startHarness(t, { node });
   const { status, body } = await request('GET', '/spare');
   const { warning, ...fields } = JSON.parse(body.toString()) as { readonly warning: string };
   assert.deepEqual([status, fields], [200, { spare: true, possible: true, waiting_for: [] }]);
@@ -65,11 +77,15 @@ test('a node that only atomic updates need may be restarted, with a warning', as
 });
 
 test('a node reports whether it may be restarted, and what it is waiting for', async (t) => {
-  const { request, node } = await startHarness(t);
+  const { request, node } = await startClusterHarness(t);
   const yes = await request('GET', '/spare');
   assert.equal(yes.status, 200);
   assert.deepEqual(JSON.parse(yes.body.toString()), { spare: true, possible: true, waiting_for: [] });
-  node.stopBlockers = ['n2 is down'];
+  node.operator.checkSafeToStop = async () => ({
+    isSafe: false,
+    isPossible: true,
+    waitingFor: ['n2 is down'],
+  });
   const no = await request('GET', '/spare');
   assert.equal(no.status, 503);
   assert.deepEqual(JSON.parse(no.body.toString()), {
@@ -121,7 +137,7 @@ test('a record is inspected as it is stored on this node, tombstones included', 
       ts: 1_700_000_000_000,
       counter: 0,
       writer_id: 'n1',
-      actor: 'n1.test',
+      actor: harness.node.actor,
       deleted: false,
       expires_at_ms: 1_700_000_001_000,
       checksum: harness.node.records.get('k')?.version.checksum.toString(16).padStart(8, '0'),
@@ -137,7 +153,7 @@ test('a record is inspected as it is stored on this node, tombstones included', 
 });
 
 test('a record put by inspection is merged, and an older one changes nothing', async (t) => {
-  const harness = await startHarness(t);
+  const harness = await startClusterHarness(t);
   const record = { key: 'k', value: 'aGk=', ts: 2000, writer_id: 'n2' };
   assert.deepEqual(await posted(harness, '/internal/put', { record }), { ok: true, changed: true });
   assert.equal((await harness.request('GET', '/kv/k')).body.toString(), 'hi');
@@ -150,11 +166,11 @@ test('a record put by inspection is merged, and an older one changes nothing', a
 });
 
 test('a hint put by inspection is kept for its target', async (t) => {
-  const harness = await startHarness(t);
+  const harness = await startClusterHarness(t);
   const record = { key: 'k', value: 'aGk=', ts: 2000, writer_id: 'n2' };
   await posted(harness, '/internal/put', { record, hint_for: 'n3' });
   assert.deepEqual(
-    harness.node.hinted.map((hint) => hint.target),
+    harness.node.hints().targets.map((hint) => hint.target),
     ['n3'],
   );
   assert.equal(harness.node.records.size, 0);
@@ -199,7 +215,7 @@ test('invalid input names its field and changes nothing', async (t) => {
   for (const body of ['{"key":', '{"__proto__":{"key":"a"}}', notUtf8]) {
     assert.equal((await harness.request('POST', '/internal/get', { body })).status, 400, String(body));
   }
-  assert.equal(harness.node.records.size + harness.node.hinted.length, 0);
+  assert.equal(harness.node.records.size + harness.node.hints().count, 0);
 });
 
 test('an invalid request gets a JSON error if the client accepts JSON', async (t) => {
@@ -228,7 +244,7 @@ test('a body over its route’s limit is refused', async (t) => {
   const long = 'x'.repeat(clientLimits.inspectionBodyBytesMax);
   const reply = await post(harness, '/internal/get', { key: long });
   assert.equal(reply.status, 413);
-  const record = { key: 'k', ts: 2000, writer_id: 'n2' };
+  const record = { key: 'k', ts: 2000, writer_id: 'n1' };
   const value = Buffer.alloc(100_000).toString('base64');
   assert.equal((await post(harness, '/internal/put', { record: { ...record, value } })).status, 200);
   const longer = Buffer.alloc(100_001).toString('base64');
@@ -267,15 +283,15 @@ test('all keys are listed in pages, each once', async (t) => {
 });
 
 test('the ring shows who owns a key of any bytes', async (t) => {
-  const harness = await startHarness(t);
+  const harness = await startClusterHarness(t);
   const ring = (await get(harness, '/debug/ring')) as Record<string, unknown>;
-  assert.deepEqual(ring['partitions_per_node'], { n1: 86, n2: 85, n3: 85 });
-  assert.equal(ring['partitions'], 256);
+  assert.deepEqual(ring['partitions_per_node'], { n1: 16, n2: 16, n3: 16 });
+  assert.equal(ring['partitions'], 16);
   assert.equal(ring['key'], undefined);
-  const placement = { partition: 5, owners: ['n2', 'n1'], fallbacks: ['n3'] };
+  const placement = harness.node.placementOf(Uint8Array.of(0xff, 0));
   for (const query of ['key=%ff%00', 'key_base64=%2FwA%3D', 'key_base64=/wA=']) {
     const { key } = (await get(harness, `/debug/ring?${query}`)) as { key: unknown };
-    assert.deepEqual(key, { key_base64: '/wA=', token: 'ff00000000000000', ...placement }, query);
+    assert.deepEqual(key, { key_base64: '/wA=', ...placement }, query);
   }
   const { key } = (await get(harness, '/debug/ring?key=a%2Bb')) as { key: Record<string, unknown> };
   assert.equal(key['key'], 'a+b');
@@ -287,7 +303,7 @@ test('the ring shows who owns a key of any bytes', async (t) => {
 
 test('the internal and debug routes keep their names', async (t) => {
   const paths = { log: '/data/n1/log', snapshot: '/data/n1/checkpoint', hints: '/data/n1/hints' };
-  const harness = await startHarness(t, { paths });
+  const harness = await startWithSampleStatus(t, { paths });
   const names = async (target: string): Promise<string[]> =>
     Object.keys((await get(harness, target)) as object);
   for (const name of ['count', 'targets', 'wal'])
@@ -319,25 +335,33 @@ test('the internal and debug routes keep their names', async (t) => {
 test('/debug/tasks lists every background task with its last error', async (t) => {
   const harness = await startHarness(t);
   const lastError = { code: 'DISK_READ_FAILED', message: 'no luck', agoMs: 2.5 } as const;
-  harness.node.tasks.add({ status: () => ({ name: 'scrub', failureCount: 2, failingMs: 9, lastError }) });
   harness.node.tasks.add({
-    status: () => ({ name: 'pages', failureCount: 0, failingMs: 0, lastError: undefined }),
+    status: () => ({ name: 'sample-scrub', failureCount: 2, failingMs: 9, lastError }),
   });
-  assert.deepEqual(await get(harness, '/debug/tasks'), {
-    tasks: [
-      { name: 'pages', failures: 0, failing_ms: 0, last_error: null },
+  harness.node.tasks.add({
+    status: () => ({ name: 'sample-pages', failureCount: 0, failingMs: 0, lastError: undefined }),
+  });
+  const { tasks } = (await get(harness, '/debug/tasks')) as { tasks: { name: string }[] };
+  assert.deepEqual(
+    tasks.map(({ name }) => name),
+    harness.node.tasks.status().map(({ name }) => name),
+  );
+  assert.deepEqual(
+    tasks.filter(({ name }) => name.startsWith('sample-')),
+    [
+      { name: 'sample-pages', failures: 0, failing_ms: 0, last_error: null },
       {
-        name: 'scrub',
+        name: 'sample-scrub',
         failures: 2,
         failing_ms: 9,
         last_error: { code: 'DISK_READ_FAILED', message: 'no luck', ago_ms: 3 },
       },
     ],
-  });
+  );
 });
 
 test('/debug/load shows running, queued and refused requests, and the limit', async (t) => {
-  const harness = await startHarness(t);
+  const harness = await startWithSampleStatus(t);
   harness.node.counters = () => ({
     'admission.queued': 40,
     'admission.refused.late': 5,
@@ -361,7 +385,7 @@ test('/debug/load shows running, queued and refused requests, and the limit', as
 });
 
 test('the metrics include every counter, and the requests in flight', async (t) => {
-  const { request, node } = await startHarness(t);
+  const { request, node } = await startWithSampleStatus(t);
   node.counters = () => ({ 'puts.acknowledged': 7, 'admission.refused.late': 5 });
   const reply = await request('GET', '/metrics');
   assert.equal(reply.headers['content-type'], 'text/plain; version=0.0.4; charset=utf-8');
@@ -381,7 +405,7 @@ test('the metrics include every counter, and the requests in flight', async (t) 
 });
 
 test('/debug/floor shows the tombstone floor, and what holds it back', async (t) => {
-  const page = (await get(await startHarness(t), '/debug/floor')) as Record<string, unknown>;
+  const page = (await get(await startWithSampleStatus(t), '/debug/floor')) as Record<string, unknown>;
   assert.deepEqual(page, {
     promise_ms: 2_000,
     strays_refused: 1,
@@ -398,7 +422,7 @@ test('/debug/floor shows the tombstone floor, and what holds it back', async (t)
 });
 
 test('/debug/ae shows the last anti-entropy session, each other replica, and whether this node is authoritative', async (t) => {
-  const page = (await get(await startHarness(t), '/debug/ae')) as Record<string, unknown>;
+  const page = (await get(await startWithSampleStatus(t), '/debug/ae')) as Record<string, unknown>;
   assert.deepEqual(page, {
     enabled: true,
     interval_ms: 1_000,
@@ -457,27 +481,29 @@ async function ended(harness: Harness, target: string): Promise<unknown> {
 
 test('a repair covers all partitions, one partition, or the partition of a key', async (t) => {
   const harness = await startHarness(t);
+  const { repaired } = stubMaintenance(harness.node);
   assert.deepEqual(await get(harness, '/debug/repair'), { number: 0, state: 'idle', error: '' });
   for (const body of [{}, { partition: 9 }, { key: 'a' }]) {
     assert.equal((await post(harness, '/debug/repair', body)).status, 202);
     assert.deepEqual(await ended(harness, '/debug/repair'), {
-      number: harness.node.repaired.length,
+      number: repaired.length,
       state: 'done',
       error: '',
       ok: true,
       peers: [{ id: 'n2', partitions: 1, state: 'done', pulled: 3, pushed: 4, error: '' }],
     });
   }
-  assert.deepEqual(harness.node.repaired, [undefined, [9], [5]]);
-  for (const body of [{ partition: 256 }, { partition: 1, key: 'a' }, { partition: -1 }, { all: true }]) {
+  assert.deepEqual(repaired, [undefined, [9], [harness.node.placementOf(Buffer.from('a')).partition]]);
+  for (const body of [{ partition: 16 }, { partition: 1, key: 'a' }, { partition: -1 }, { all: true }]) {
     assert.equal((await post(harness, '/debug/repair', body)).status, 400, JSON.stringify(body));
   }
 });
 
 test('maintenance tasks run one at a time, and report their progress and errors', async (t) => {
-  const harness = await startHarness(t);
+  const harness = await startWithSampleStatus(t);
+  const maintenance = stubMaintenance(harness.node);
   const work = Promise.withResolvers<void>();
-  harness.node.work = work.promise;
+  maintenance.work = work.promise;
   for (const path of ['/debug/repair', '/debug/scrub', '/debug/compact']) {
     assert.equal((await post(harness, path, {})).status, 202, path);
     const again = await harness.request('POST', path, { body: '{}', headers: json });
@@ -494,7 +520,7 @@ test('maintenance tasks run one at a time, and report their progress and errors'
   const compaction = { number: 1, state: 'done', error: '', wal_bytes: 1_000 };
   assert.deepEqual(await ended(harness, '/debug/compact'), compaction);
   const failing = Promise.withResolvers<void>();
-  harness.node.work = failing.promise;
+  maintenance.work = failing.promise;
   assert.equal((await post(harness, '/debug/scrub', {})).status, 202);
   failing.reject(new Error('the disk is gone'));
   assert.deepEqual(await ended(harness, '/debug/scrub'), {
@@ -510,6 +536,7 @@ test('maintenance tasks run one at a time, and report their progress and errors'
 
 test("/debug/why reports each node's copy of a key, the pending hints, and how each copy arrived", async (t) => {
   const harness = await startHarness(t);
+  harness.node.operator.traceKey = (key) => traceWithPeerDown(harness.node, key);
   const fixed = {
     group: null,
     collection: null,
@@ -540,7 +567,7 @@ test("/debug/why reports each node's copy of a key, the pending hints, and how e
     ts: 1_700_000_000_000,
     counter: 0,
     writer_id: 'n1',
-    actor: 'n1.test',
+    actor: harness.node.actor,
     deleted: false,
     checksum: harness.node.records.get('\u00ff')?.version.checksum.toString(16).padStart(8, '0'),
   };
@@ -568,9 +595,9 @@ test("/debug/why reports each node's copy of a key, the pending hints, and how e
 });
 
 test('peers are listed with their status', async (t) => {
-  assert.deepEqual(await get(await startHarness(t), '/debug/peers'), {
+  assert.deepEqual(await get(await startWithSampleStatus(t), '/debug/peers'), {
     id: 'n1',
-    incarnation: 7,
+    incarnation: 1,
     tls: null,
     client_tls: null,
     users_digest: null,
@@ -600,7 +627,7 @@ test('/debug/peers shows the expiry of the certificates and the encrypted peers'
     clientTls: { certificateExpiresMs: 5_000 },
     componentCounters: () => ({ 'peers.refused': 3 }),
   };
-  const harness = await startHarness(t, sources);
+  const harness = await startWithSampleStatus(t, sources);
   const page = JSON.stringify(await get(harness, '/debug/peers'));
   assert.match(page, /"tls":\{"mode":"required","certificate_expires_ms":4000\}/);
   assert.match(page, /"id":"n2","up":true,"encrypted":true/);

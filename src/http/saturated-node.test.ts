@@ -7,14 +7,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '../../test/support/wait.ts';
 import type { ReadOutcome } from '../node/requests/api/request-outcomes.ts';
-import type { MemoryNode } from '../../test/support/frontends/memory-node.ts';
 import { multibulk, startRedisHarness } from '../../test/support/redis/test-harness.ts';
 import { buildRequest, startHarness } from '../../test/support/frontends/test-harness.ts';
+import type { TestNode } from '../../test/support/node/test-node.ts';
 
 const missing: ReadOutcome = { kind: 'missing', fingerprint: undefined, answered: 2, required: 2 };
 
 /** Reads that wait until the test answers them, in their order. */
-function blockedReads(node: MemoryNode): { readonly answerNext: () => void; readonly waiting: () => number } {
+function blockedReads(node: TestNode): { readonly answerNext: () => void; readonly waiting: () => number } {
   const held: ((outcome: ReadOutcome) => void)[] = [];
   node.read = () => new Promise((resolve) => held.push(resolve));
   return { answerNext: () => held.shift()?.(missing), waiting: () => held.length };
@@ -56,7 +56,7 @@ test('waiting requests see that their client has disconnected: Redis', async (t)
 test('on a crowded node pipelined HTTP requests start one by one, and none is lost', async (t) => {
   const harness = await startHarness(t);
   const reads = blockedReads(harness.node);
-  harness.node.isSaturated = true;
+  Object.defineProperty(harness.node, 'isSaturated', { value: true });
   const client = await harness.connect();
   client.send(Buffer.concat([...pair, buildRequest('GET', '/kv/c')]));
   await until(() => reads.waiting() === 1 && harness.frontend.load.requests === 3);
@@ -72,7 +72,7 @@ test('on a crowded node pipelined HTTP requests start one by one, and none is lo
 test('on a crowded node pipelined Redis requests start one by one, and little more is read', async (t) => {
   const harness = await startRedisHarness(t);
   const reads = blockedReads(harness.node);
-  harness.node.isSaturated = true;
+  Object.defineProperty(harness.node, 'isSaturated', { value: true });
   const client = await harness.connect();
   // More than 16 KiB, up to which the end of a connection would still be seen.
   const keys = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'].map((letter) => letter.repeat(4_000));

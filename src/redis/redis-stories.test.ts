@@ -16,9 +16,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { quorumNotMet } from '../../test/support/frontends/memory-node.ts';
 import type { WriteOutcome } from '../node/requests/api/request-outcomes.ts';
-import { treeThresholdBytes } from '../node/pages/tree-pages.ts';
 import { parseStory, renderStory } from '../sim/stories/story-script.ts';
 import { splitInlineArguments } from './protocol/inline-arguments.ts';
 import {
@@ -27,12 +25,22 @@ import {
   type RawRedisClient,
   type RedisHarness,
 } from '../../test/support/redis/test-harness.ts';
+import { quorumNotMet } from '../../test/support/node/intercepted-requests.ts';
+import {
+  fastForward,
+  type TestNode,
+  startTestCluster,
+  startTestNode,
+} from '../../test/support/node/test-node.ts';
 
 const folder = path.join(import.meta.dirname, 'stories');
 const isUpdate = process.argv.includes('--update');
 const stories = readdirSync(folder)
   .filter((name) => name.endsWith('.story'))
   .toSorted();
+
+/** These run on three nodes of which the last is down, and the others on one. */
+const clusterStories = new Set(['cluster.story', 'outcomes.story']);
 
 const unknownWrite: Extract<WriteOutcome, { kind: 'unknown' }> = {
   kind: 'unknown',
@@ -56,7 +64,7 @@ for (const name of stories) {
   const file = path.join(folder, name);
   const text = readFileSync(file, 'utf8');
   test(text.slice(2, text.indexOf('\n')), async (context) => {
-    const actual = await runRedisStory(context, text);
+    const actual = await runRedisStory(context, text, clusterStories.has(name) ? 'cluster' : 'node');
     if (isUpdate) writeFileSync(file, actual);
     else
       assert.equal(actual, text, `${name} tells something else now; run this file with --update to see what`);
@@ -70,14 +78,17 @@ test('stories exist, and a story whose recorded output is wrong fails', async (c
 });
 
 /** Runs a story, and returns its text with the actual replies. */
-async function runRedisStory(test: TestContext, text: string): Promise<string> {
-  const harness = await startRedisHarness(test, {
-    siblings: [
-      { prefix: 'cart/', redis: 'refuse' },
-      { prefix: 'profile/', redis: 'newest' },
-    ],
-  });
-  harness.node.treeThresholdBytes = treeThresholdBytes;
+async function runRedisStory(
+  test: TestContext,
+  text: string,
+  place: 'node' | 'cluster' = 'node',
+): Promise<string> {
+  const siblings = [
+    { prefix: 'cart/', redis: 'refuse' },
+    { prefix: 'profile/', redis: 'newest' },
+  ] as const;
+  const node = place === 'cluster' ? await startWithPeerDown(test) : await startTestNode(test, { siblings });
+  const harness = await startRedisHarness(test, { node });
   const client = await harness.connect();
   const lines = parseStory(text);
   const outputs: string[][] = [];
@@ -85,6 +96,13 @@ async function runRedisStory(test: TestContext, text: string): Promise<string> {
     if (kind === 'command') outputs.push(await runLine(harness, client, line));
   }
   return renderStory(lines, outputs);
+}
+
+async function startWithPeerDown(test: TestContext): Promise<TestNode> {
+  const [node, , peer] = await startTestCluster(test);
+  await peer.stop();
+  await fastForward(node, () => node.peers().some(({ up }) => !up));
+  return node;
 }
 
 async function runLine(harness: RedisHarness, client: RawRedisClient, line: string): Promise<string[]> {
@@ -113,6 +131,7 @@ async function runLine(harness: RedisHarness, client: RawRedisClient, line: stri
       return [];
     case 'scans unavailable':
       node.scanOverride = () => Promise.resolve(noRead);
+      node.countKeys = () => Promise.resolve(noRead);
       return [];
     case 'reads fine':
       node.read = undefined;

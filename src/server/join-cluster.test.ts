@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 
-import { startHarness, type Harness } from '../../test/support/frontends/test-harness.ts';
+import { startClusterHarness, type Harness } from '../../test/support/frontends/test-harness.ts';
 import type { NodeId } from '../core/config.ts';
 import { limits } from '../core/limits.ts';
 import { FileDisk } from '../platform/disk/file-disk.ts';
@@ -33,7 +33,7 @@ async function setUp(t: TestContext, needs: Partial<JoinConfig> = {}): Promise<J
   const folder = await mkdtemp(join(tmpdir(), 'joined-node-'));
   t.after(() => rm(folder, { recursive: true }));
   const joinConfig = { settings: shared, needsCertificate: false, needsNodesFile: false, ...needs };
-  const member = await startHarness(t, { joinConfig });
+  const member = await startClusterHarness(t, { joinConfig });
   const none = (): never => assert.fail('a node that joins is told where it listens');
   const through = { host: '127.0.0.1', port: member.port };
   return {

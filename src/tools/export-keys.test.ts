@@ -14,6 +14,7 @@ import { formatLine } from './json-line.ts';
 import { LongTask } from './long-task.ts';
 import { budgetBytes } from './reply-budget.ts';
 import { RetryingClient } from './retrying-client.ts';
+import { found } from '../../test/support/frontends/suspended-operations.ts';
 
 test('an unreadable key is reported and the export continues, but a node that is not ready aborts it', async (t) => {
   const { port, node, request } = await startHarness(t);
@@ -42,7 +43,7 @@ test('an unreadable key is reported and the export continues, but a node that is
   assert.deepEqual([keyCount, next, lines.length, wasMigrating], [2, undefined, 2, false]);
   assert.match(refused.join(), /^rotten: .*damaged/);
 
-  node.currentReadiness = { ready: false, read: false, write: false, message: 'no peers' };
+  node.readiness = () => ({ ready: false, read: false, write: false, message: 'no peers' });
   assert.match((await exportAll()).failure?.message ?? '', /damaged/);
 });
 
@@ -70,7 +71,7 @@ test('a value that a round rewrote unchanged is exported with its write time, no
   const dot = { wallMs: 3_000, counter: 0, actor: 'n1.test' };
   const history = { ...nextHistory(undefined), written: { wallMs: 1_000, counter: 2 } };
   const fields = { key: Buffer.from('a'), dot, value: Buffer.from('x'), history };
-  node.records.set('a', encodeRecord(fields, crc32, murmur3));
+  await node.records.set(encodeRecord(fields, crc32, murmur3));
   using client = new RetryingClient({ host: '127.0.0.1', port }, 10);
   const versions: (string | undefined)[] = [];
   await exportKeys({
@@ -90,19 +91,19 @@ for (const [smallCount, ending] of [
   [200, 'drains'],
 ] as const) {
   test(`after ${smallCount} small values, an export holds at most twice its budget for a stalled output, and ends once that ${ending}${smallCount > 0 ? ' [slow]' : ''}`, async (t) => {
-    const { port, node } = await startHarness(t);
     const largeValue = Buffer.alloc(4 * 1024 * 1024);
-    const dot = { wallMs: 1_000, counter: 0, actor: 'n1.test' };
+    const { port, node } = await startHarness(t, { valueBytesMax: largeValue.length });
     const keys = Array.from({ length: smallCount + 16 }, (_, index) => Buffer.from(`k${index}`));
     // Too large for a batch, so that the estimate follows them.
     const smallValue = Buffer.alloc(17 * 1024);
     const inListedOrder = keys.toSorted((left, right) =>
       compareTokens(murmur3.tokenOf(left), murmur3.tokenOf(right)),
     );
-    for (const [index, key] of inListedOrder.entries()) {
-      const value = index < smallCount ? smallValue : largeValue;
-      node.records.set(key.toString(), encodeRecord({ key, dot, value }, crc32, murmur3));
-    }
+    for (const key of keys) await node.put({ key, value: Buffer.alloc(1) });
+    // The store would spend most of the test on copying the large values.
+    const smallKeys = new Set(inListedOrder.slice(0, smallCount).map(String));
+    node.read = async ({ key }) =>
+      found(smallKeys.has(Buffer.from(key).toString()) ? smallValue : largeValue);
     const exportTo = async (write: ExportOptions['write']): ReturnType<typeof exportKeys> => {
       using client = new RetryingClient({ host: '127.0.0.1', port });
       const onRefused = (): void => undefined;

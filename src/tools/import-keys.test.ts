@@ -197,7 +197,7 @@ test('siblings come back as they were exported, unless the key has been merged o
   for (const overwrites of [false, true]) {
     assert.equal((await importText(plain, text, { overwrites })).counts.refused, 1);
     assert.match(errors.join(), /enable siblings for its prefix|does not have siblings enabled/);
-    assert.deepEqual([...plain.node.records.keys()], ['cart/2']);
+    assert.deepEqual(await plain.node.records.keys(), ['cart/2']);
   }
 
   const headers = { 'X-Unless-Newer-Than': '"1800000000000-0-x"', 'Content-Type': siblingsContentType };

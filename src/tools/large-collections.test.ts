@@ -131,7 +131,6 @@ async function imported(
 
 async function start(t: Parameters<typeof startHarness>[0]): Promise<Harness> {
   const harness = await startHarness(t);
-  harness.node.treeThresholdBytes = 8_192;
   return harness;
 }
 
@@ -276,9 +275,9 @@ test('an import stops writing a collection that clients have changed, and report
   target.node.wallMs += 3_600_000;
   const ofList = lines.filter((line) => line.includes('"key":"list"'));
   const { node } = target;
-  const change = node.changeRecords.bind(node);
+  const change = node.updateKeys.bind(node);
   let changes = 0;
-  node.changeRecords = async (request) => {
+  node.updateKeys = async (request) => {
     // A client is quicker than the second part.
     if (++changes === 2) await write(target, new List(['of a client']));
     return await change(request);

@@ -22,9 +22,7 @@ const notRun = /db\.watch|mini-dynamo\/testing/;
 test('every example of the client library runs unmodified', async (t) => {
   const siblings = [{ prefix: 'notes/', redis: 'newest' }] as const;
   const { node, frontend } = await startRedisHarness(t, { groups: ['{}'], siblings });
-  // Streams need B+trees.
-  node.treeThresholdBytes = 4_096;
-  const { port } = await startHarness(t, { groups: ['{}'], node, redis: frontend.gateway });
+  const { port } = await startHarness(t, { node, redis: frontend.gateway });
   const folder = mkdtempSync(path.join(tmpdir(), 'mini-dynamo-examples-'));
   t.after(() => rmSync(folder, { recursive: true }));
   const beginning = examples[0]?.split('\n').slice(0, 3).join('\n') ?? '';

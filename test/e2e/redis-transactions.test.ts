@@ -11,7 +11,6 @@ import { test, type TestContext } from 'node:test';
 import { commands } from '../../src/redis/server/table/command-table.ts';
 import type { Command } from '../../src/redis/engine/call.ts';
 import { createSeededRandom } from '../../src/redis/engine/seeded-random.ts';
-import { treeThresholdBytes } from '../../src/node/pages/tree-pages.ts';
 import { parseReply } from '../support/redis/command-keys.ts';
 import { oneOf, randomCall, type Vocabulary } from '../support/redis/random-calls.ts';
 import { connectToReferenceRedis, withoutReferenceRedis } from '../support/redis/reference-redis.ts';
@@ -124,15 +123,6 @@ async function startBoth(
   const theirs = await connectToReferenceRedis(context);
   const harness = await startRedisHarness(context, { groups: ['{}'] });
   harness.node.wallMs = Date.now();
-  harness.node.treeThresholdBytes = treeThresholdBytes;
-  // Like a real node, and unlike the double, it runs the updates of one group one after the other.
-  const change = harness.node.changeRecords.bind(harness.node);
-  let last: Promise<unknown> = Promise.resolve();
-  harness.node.changeRecords = (request) => {
-    const outcome = last.then(() => change(request));
-    last = outcome;
-    return outcome;
-  };
   const ours = await harness.connect();
   return (calls) =>
     Promise.all(

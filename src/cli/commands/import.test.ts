@@ -117,10 +117,14 @@ test('an import keeps to its scope, and refuses what it cannot keep to it [slow]
     ['--db 0', Buffer.from('SET a 1\n'), '', /plain file of commands/],
     ['--db 0', multibulk('SET', 'a', '1'), '', /plain file of commands/],
   ] as const) {
-    redis.node.records.clear();
+    await redis.node.records.reset();
     const { code, stderr } = await run(scope.split(' '), input);
     assert.match(stderr, message);
-    assert.deepEqual([code === 0, [...redis.node.records.keys()].toSorted().join(' ')], [keys !== '', keys]);
+    // A transaction leaves a tombstone in a missing key that it has only read.
+    const live: string[] = [];
+    for (const name of await redis.node.records.keys())
+      if ((await redis.node.get({ key: Buffer.from(name) })).kind === 'found') live.push(name);
+    assert.deepEqual([code === 0, live.join(' ')], [keys !== '', keys]);
   }
 });
 

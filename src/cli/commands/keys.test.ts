@@ -3,7 +3,7 @@ import { test } from 'node:test';
 
 import { runCommand } from '../../../test/e2e/run-command.ts';
 import { startClientHarness } from '../../../test/support/frontends/client-harness.ts';
-import { quorumNotMet } from '../../../test/support/frontends/memory-node.ts';
+import { quorumNotMet } from '../../../test/support/node/intercepted-requests.ts';
 
 test('put --ttl sets an expiry, and keys prints each key of a prefix on one line', async (t) => {
   const { db, url, node } = await startClientHarness(t);

@@ -5,11 +5,12 @@ import { test, type TestContext } from 'node:test';
 
 import { runCommand, type CommandResult } from '../../../test/e2e/run-command.ts';
 import {
+  createClusterRecord,
   backUpNodes,
   startStoredNode,
   temporaryFolder,
 } from '../../../test/support/frontends/stored-node.ts';
-import { memoryMembers } from '../../../test/support/frontends/memory-members.ts';
+import type { StoredRecords } from '../../../test/support/node/stored-records.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 import { createRecord, type RecordFields } from '../../../test/support/storage/store-contract-records.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
@@ -36,7 +37,7 @@ const versions: Readonly<Record<string, readonly [Fields, Fields?]>> = {
 };
 
 interface Fixture {
-  readonly records: ReadonlyMap<string, StoredRecord>;
+  readonly records: StoredRecords;
   readonly restore: (...words: readonly string[]) => Promise<CommandResult>;
 }
 
@@ -46,11 +47,11 @@ async function setUp(t: TestContext): Promise<Fixture> {
   const { port, node } = await startHarness(t, { siblings: [{ prefix: 'notes/', redis: 'refuse' }] });
   for (const [key, [inBackup, inCluster]] of Object.entries(versions)) {
     await source.store.merge(createRecord({ key, ...inBackup }));
-    if (inCluster !== undefined) node.records.set(key, createRecord({ key, ...inCluster }));
+    if (inCluster !== undefined) await node.records.set(createRecord({ key, ...inCluster }));
   }
   // The backup's sibling is older than the cluster's, but concurrent with it.
   await source.store.merge(createSibling({ wallMs: 2_000, counter: 0, actor: 'n1.test' }));
-  node.records.set('notes/1', createSibling({ wallMs: 3_000, counter: 0, actor: 'n2.test' }));
+  await node.records.set(createSibling({ wallMs: 3_000, counter: 0, actor: 'n2.test' }));
   const { backup } = await backUpNodes(folder, [source]);
   const restore: Fixture['restore'] = (...words) =>
     runCommand(['restore', backup, '--partial', '--addr', `127.0.0.1:${port}`, ...words]);
@@ -107,16 +108,18 @@ test('a dry run writes nothing, and reports what the real run then does [slow]',
     ],
   ] as const) {
     const { records, restore } = await setUp(t);
-    const before = new Map(records);
+    const listBytes = async (): Promise<Uint8Array[]> =>
+      (await records.list()).map(({ bytes }) => bytes.slice());
+    const before = await listBytes();
     assert.deepEqual(readTallies(await restore('--merge', '--json', '--dry-run', ...words)), expected);
-    assert.deepEqual(records, before);
+    assert.deepEqual(await listBytes(), before);
     assert.deepEqual(readTallies(await restore('--merge', '--json', ...words)), expected);
   }
 });
 
 test('the hint names what else --overwrite replaces, and a selection spares it [slow]', async (t) => {
   const { records, restore } = await setUp(t);
-  const meter = records.get('meter');
+  const meter = records.get('meter')?.bytes.slice();
   const { stdout } = await restore('--merge', '--dry-run');
   assert.match(stdout, /--overwrite also replaces the newer value of 1 key: "meter"\n$/);
   const selected = await restore(
@@ -131,7 +134,10 @@ test('the hint names what else --overwrite replaces, and a selection spares it [
   );
   assert.equal(selected.stdout, '1 key created: "cart/deleted"\n1 key replaced: "same"\n0 keys left\n');
   assert.match(selected.stderr, /The backup has no value for --key "met"\./);
-  assert.deepEqual([selected.code, records.get('meter'), records.has('cart/absent')], [1, meter, false]);
+  assert.deepEqual(
+    [selected.code, records.get('meter')?.bytes.slice(), records.has('cart/absent')],
+    [1, meter, false],
+  );
 });
 
 test('a merge keeps to its databases, including database 0 [slow]', async (t) => {
@@ -150,10 +156,10 @@ test('a merge keeps to its databases, including database 0 [slow]', async (t) =>
     ['--db 0 --key @db3/a', '', /no value for --key "@db3\/a"\.$/m],
     ['--db 0 --db 3:4', 'a b', /no value for --db 4\.$/m],
   ] as const) {
-    node.records.clear();
+    await node.records.reset();
     const words = `--merge --overwrite --partial --addr 127.0.0.1:${port} ${scope}`.split(' ');
     const { stderr } = await runCommand(['restore', backup, ...words]);
-    assert.equal([...node.records.keys()].toSorted().join(' '), expected, scope);
+    assert.equal((await node.records.keys()).join(' '), expected, scope);
     assert.match(stderr, message);
   }
 });
@@ -175,7 +181,7 @@ test('a selection or dry run requires --merge, and an empty prefix is refused [s
 
 test('--to restores a node although the backup lacks one of its workers, whose data it leaves alone [slow]', async (t) => {
   const folder = await temporaryFolder(t);
-  const { record: plain } = memoryMembers(['n1', 'n1-2', 'n2']);
+  const plain = createClusterRecord(['n1', 'n1-2', 'n2']);
   const [first] = plain.members;
   assert.ok(first !== undefined);
   const members = plain.members.map((member) =>

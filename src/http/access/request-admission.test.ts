@@ -4,10 +4,16 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import * as fc from 'fast-check';
 import { createAccess, createUsers } from '../../../test/support/access/known-users.ts';
-import { startHarness, type Harness, type Reply } from '../../../test/support/frontends/test-harness.ts';
+import {
+  startClusterHarness,
+  startHarness,
+  type Harness,
+  type Reply,
+} from '../../../test/support/frontends/test-harness.ts';
 import { murmurHash, formatToken } from '../../core/ring/token.ts';
 import { permissionForKey } from '../../serving/access/permission.ts';
 import type { BackupCopyStore } from '../admin/backup-routes.ts';
+import { reportSampleStatus } from '../../../test/support/frontends/sample-status.ts';
 
 const permissions = {
   alice: { read: ['shared/'], write: ['cart/', 'Ä'] },
@@ -164,7 +170,8 @@ test('a cursor does not reveal whether a forbidden key exists', async (context) 
 });
 
 test('the monitor permission reveals no key names', async (context) => {
-  const { ask } = await startWithUsers(context, { ...permissions, prometheus: { isMonitor: true } });
+  const { ask, node } = await startWithUsers(context, { ...permissions, prometheus: { isMonitor: true } });
+  reportSampleStatus(node);
   const damaged = async (name: string): Promise<readonly [number, number]> => {
     const { unreadable } = JSON.parse((await ask('GET', '/debug/ae', basic(name))).body.toString());
     return [unreadable.count, unreadable.keys.length];
@@ -200,7 +207,7 @@ test("statistics are fetched from the other members with the client's credential
     },
     fetchJson: () => Promise.resolve(undefined),
   };
-  const { request } = await startHarness(context, { access, peerClient });
+  const { request } = await startClusterHarness(context, { access, peerClient });
   await request('GET', '/debug/cluster', { headers: { Authorization: 'Bearer ops-token' } });
   assert.ok(asked.length > 0 && asked.every((authorization) => authorization === 'Bearer ops-token'));
 });

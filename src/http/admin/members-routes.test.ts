@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import type { NodeId } from '../../core/config.ts';
+import { test, type TestContext } from 'node:test';
 import { baseLevel, latestLevel } from '../../core/cluster/cluster-level.ts';
 import { parseClusterRecord, serializeClusterRecord } from '../../core/cluster/cluster-record-json.ts';
 import { StoreError } from '../../core/errors.ts';
+import type { HttpFrontendConfig } from '../http-server.ts';
 import { supportedLevelHeader } from './joining-members.ts';
 import { startHarness, type Harness } from '../../../test/support/frontends/test-harness.ts';
+import { fastForward, startJoinedNode, startTestCluster } from '../../../test/support/node/test-node.ts';
 
 interface Reply {
   readonly status: number;
@@ -22,10 +23,21 @@ async function request(harness: Harness, method: string, path: string, body?: un
   return { status: reply.status, body: JSON.parse(reply.body.toString()) as unknown };
 }
 
+/** Starts a frontend on `n1` of a cluster at the base level, which the `request`s of joining nodes claim to support. */
+async function start(t: TestContext, config: Partial<HttpFrontendConfig> = {}, members = ['n1', 'n2', 'n3']) {
+  const nodes = await startTestCluster(t, { members, foundingLevel: baseLevel, upgrade: 'manual' });
+  const [node] = nodes;
+  const stopMember = async (id: string): Promise<void> => {
+    await nodes.find((each) => each.id === id)?.stop();
+    await fastForward(node, () => node.peers().some((peer) => peer.id === id && !peer.up));
+  };
+  return { ...(await startHarness(t, { ...config, node })), stopMember };
+}
+
 const n4 = { id: 'n4', address: '127.0.0.1:9004' };
 
 test('a member joins, the plan says what moves, and only this plan is applied', async (t) => {
-  const harness = await startHarness(t, {
+  const harness = await start(t, {
     joinConfig: { settings: { clusterName: 'shop', n: 3 }, needsCertificate: false, needsNodesFile: false },
   });
   const joined = await request(harness, 'POST', '/cluster/members', { members: [n4] });
@@ -41,6 +53,11 @@ test('a member joins, the plan says what moves, and only this plan is applied', 
   assert.deepEqual(plan.body.members[3], { id: 'n4', node: 'n4', owns: 0, will_own: 12, wish: null });
   assert.equal(typeof plan.body.bytes, 'number');
 
+  const early = await request(harness, 'POST', '/cluster/apply', { version: 2 });
+  assert.match(early.body.message, /assigns partitions to unreachable nodes \(n4\)/);
+  await startJoinedNode(harness.node, 'n4');
+  // Without heartbeats, the change cannot end.
+  harness.node.site.stopTime();
   const old = await request(harness, 'POST', '/cluster/apply', { version: 1 });
   assert.deepEqual([old.status, old.body.code], [409, 'CONDITION_FAILED']);
   assert.match(old.body.message, /review the current plan \(2\)/);
@@ -50,6 +67,8 @@ test('a member joins, the plan says what moves, and only this plan is applied', 
   });
   const cluster = await request(harness, 'GET', '/cluster');
   assert.deepEqual([cluster.body.version, cluster.body.changing], [3, true]);
+  // n4 may not have reported under the new version yet.
+  assert.ok([null, 12].includes(cluster.body.members[3].to_fetch));
   assert.deepEqual(cluster.body.members[3], {
     id: 'n4',
     node: 'n4',
@@ -62,8 +81,8 @@ test('a member joins, the plan says what moves, and only this plan is applied', 
     will_own: 12,
     up: true,
     silent_ms: 0,
-    heard_by: ['n1'],
-    to_fetch: 0,
+    heard_by: ['n1', 'n2', 'n3'],
+    to_fetch: cluster.body.members[3].to_fetch,
     gains: 12,
     program: '0.2.0',
     speaks: latestLevel,
@@ -78,7 +97,7 @@ test('a member joins, the plan says what moves, and only this plan is applied', 
 });
 
 test('an operator raises the compatibility level, and a node that does not support it cannot join', async (t) => {
-  const harness = await startHarness(t);
+  const harness = await start(t);
   const before = await request(harness, 'GET', '/cluster');
   const upgraded = await request(harness, 'POST', '/cluster/upgrade');
   assert.deepEqual(
@@ -94,7 +113,7 @@ test('an operator raises the compatibility level, and a node that does not suppo
 });
 
 test('settings of all nodes change by one request, and a node that joins gets them', async (t) => {
-  const harness = await startHarness(t, {
+  const harness = await start(t, {
     joinConfig: { settings: { n: 3, siblings: ['old/'] }, needsCertificate: false, needsNodesFile: false },
   });
   const siblings = ['cart/', { prefix: 'profile/', redis: 'newest' }];
@@ -126,7 +145,7 @@ test('settings of all nodes change by one request, and a node that joins gets th
 });
 
 test('an invalid body is refused with its field, and other errors with their reason', async (t) => {
-  const harness = await startHarness(t);
+  const harness = await start(t);
   const wishes = (...all: readonly unknown[]): unknown => ({ wishes: all });
   const members = (...all: readonly unknown[]): unknown => ({ members: all });
   const refused: readonly (readonly [string, unknown, RegExp])[] = [
@@ -164,22 +183,21 @@ test('an invalid body is refused with its field, and other errors with their rea
 
 // Orange-OpenSource/casskop#170
 test('two restarting members may swap their addresses', async (t) => {
-  const harness = await startHarness(t);
+  const harness = await start(t, {}, ['n1', 'n2', 'n3', 'n4', 'n5']);
   const { node } = harness;
-  const [peer] = node.peers();
-  assert.ok(peer !== undefined);
   const move = (id: string, port: number): Promise<Reply> =>
     request(harness, 'POST', '/cluster/members', { members: [{ id, address: `127.0.0.1:${port}` }] });
+  await harness.stopMember('n2');
   assert.match((await move('n2', 9003)).body.message, /127\.0\.0\.1:9003 is the address of n3/);
-  node.peers = () => ['n2', 'n3'].map((id) => ({ ...peer, id: id as NodeId, up: false }));
+  await harness.stopMember('n3');
   assert.equal((await move('n2', 9003)).status, 202);
   assert.equal((await move('n3', 9002)).status, 202);
   const addresses = node.members.record.members.map(({ address }) => address);
-  assert.deepEqual(addresses, ['127.0.0.1:9001', '127.0.0.1:9003', '127.0.0.1:9002']);
+  assert.deepEqual(addresses.slice(0, 3), ['127.0.0.1:9001', '127.0.0.1:9003', '127.0.0.1:9002']);
 });
 
 test('without a majority the answer is 503 with the silent members', async (t) => {
-  const harness = await startHarness(t);
+  const harness = await start(t);
   harness.node.members.cancel = () =>
     Promise.reject(new StoreError('NO_MAJORITY', 'silent: n2, n3', { retryable: true }));
   const answer = await request(harness, 'POST', '/cluster/cancel');
@@ -190,12 +208,10 @@ test('without a majority the answer is 503 with the silent members', async (t) =
 });
 
 test('an unreachable member can be replaced, but cannot hand over its data', async (t) => {
-  const harness = await startHarness(t);
+  const harness = await start(t);
   const { members } = harness.node;
   await request(harness, 'POST', '/cluster/members', { members: [n4] });
-  const status = await members.status();
-  members.status = () =>
-    Promise.resolve(status.map((each) => (each.member.id === 'n3' ? { ...each, isUp: false } : each)));
+  await harness.stopMember('n3');
   const leaving = await request(harness, 'POST', '/cluster/wishes', { wishes: [{ id: 'n3', go: 'leave' }] });
   assert.deepEqual([leaving.status, leaving.body.code], [400, 'BAD_REQUEST']);
   assert.match(leaving.body.message, /^n3 is down and can't hand over/);
@@ -205,8 +221,9 @@ test('an unreachable member can be replaced, but cannot hand over its data', asy
 });
 
 test('lost members are given up without a vote, if the loss is accepted', async (t) => {
-  const harness = await startHarness(t);
+  const harness = await start(t);
   const members = ['n2', 'n3'];
+  for (const id of members) await harness.stopMember(id);
   const refused = await request(harness, 'POST', '/cluster/give-up', { members });
   assert.equal(refused.status, 400);
   assert.match(refused.body.message, /^without n2, n3, writes may be lost in partitions 0, 1, .* and 8 more/);
@@ -219,7 +236,7 @@ test('lost members are given up without a vote, if the loss is accepted', async 
 });
 
 test('the workers of a node join and leave with it, and are replaced by the same number of workers', async (t) => {
-  const harness = await startHarness(t);
+  const harness = await start(t);
   const workers = (node: string, count: number, zone?: string): unknown => ({
     members: Array.from({ length: count }, (_, index) => ({
       id: index === 0 ? node : `${node}-${index + 1}`,
@@ -241,6 +258,9 @@ test('the workers of a node join and leave with it, and are replaced by the same
       202,
     );
   }
+  // Members that are down could only be removed.
+  const status = await harness.node.members.status();
+  harness.node.members.status = () => Promise.resolve(status.map((each) => ({ ...each, isUp: true })));
   const wish = async (...wishes: readonly unknown[]): Promise<Reply> =>
     await request(harness, 'POST', '/cluster/wishes', { wishes });
   assert.match((await wish({ id: 'n4-2', go: 'leave' })).body.message, /a worker of n4: specify n4/);
@@ -257,7 +277,7 @@ test('the workers of a node join and leave with it, and are replaced by the same
 });
 
 test('a node without a certificate does not join a cluster that needs one', async (t) => {
-  const harness = await startHarness(t, {
+  const harness = await start(t, {
     joinConfig: { settings: {}, needsCertificate: true, needsNodesFile: false },
   });
   assert.match(
@@ -269,7 +289,7 @@ test('a node without a certificate does not join a cluster that needs one', asyn
 });
 
 test('a key group that would keep a cache from evicting is refused, unless that cache evicts nothing already', async (t) => {
-  const harness = await startHarness(t);
+  const harness = await start(t);
   const caches = ['@db3/page:', '{user', '@db0/'].map((prefix) => ({ prefix, bytes: 1_000 }));
   harness.node.caches = {
     settings: { caches, setAtMs: 0 },

@@ -12,7 +12,17 @@ test('regions are added and removed over HTTP, and an invalid name is refused wi
     });
     return [reply.status, JSON.parse(reply.body.toString())];
   };
-  await ask('POST', '/cluster/upgrade');
+  const { regions } = harness.node.members;
+  const status = regions.status.bind(regions);
+  const lags = { lag: { ms: 2_000, partitions: 0 }, localLag: { ms: 61_000, partitions: 3 } };
+  regions.status = () =>
+    status().map((region) => ({
+      ...region,
+      ...lags,
+      up: region.nodes.map(({ id }) => id),
+      silentMs: 0,
+      problem: '',
+    }));
   const [, alone] = (await ask('GET', '/cluster/regions')) as [
     number,
     { readonly offer: { readonly version: number } },

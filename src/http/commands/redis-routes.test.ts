@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 
 import { createAccess } from '../../../test/support/access/known-users.ts';
-import { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
 import {
   buildRequest,
   startHarness,
@@ -12,6 +11,7 @@ import {
   type Harness,
 } from '../../../test/support/frontends/test-harness.ts';
 import { startRedisHarness } from '../../../test/support/redis/test-harness.ts';
+import { startTestNode } from '../../../test/support/node/test-node.ts';
 
 type SendRequest = (
   method: string,
@@ -24,7 +24,7 @@ async function startFrontend(
   context: TestContext,
   config: Parameters<typeof startHarness>[1] = {},
 ): Promise<{ readonly http: Harness; readonly ask: SendRequest }> {
-  const node = new MemoryNode();
+  const node = await startTestNode(context);
   const redis = await startRedisHarness(context, { node, ...(config.access && { access: config.access }) });
   const http = await startHarness(context, {
     ...config,
@@ -270,7 +270,7 @@ test('a long pipeline lets the event loop run between its commands', async (t) =
   });
   t.after(() => clearImmediate(ticking));
   const { wallMs } = http.node;
-  Object.defineProperty(http.node, 'wallMs', { get: () => (ticksAtCommands.add(ticks), wallMs) });
+  http.node.wallNow = () => (ticksAtCommands.add(ticks), wallMs);
   const [status] = (await ask(
     'POST',
     '/pipeline',

@@ -306,8 +306,8 @@ test('a client is not disconnected while it waits for a slow coordinator', async
 test('a client that disconnects leaves nothing behind, whatever was waiting or running', async (t) => {
   const harness = await startHarness(t);
   const reads = suspendReads(harness.node);
-  let finishInspection: () => void = () => assert.fail('the test has not begun');
-  harness.node.inspection = new Promise((resolve) => (finishInspection = resolve));
+  const { promise: inspection, resolve: finishInspection } = Promise.withResolvers<undefined>();
+  harness.node.local.get = () => inspection;
   const [waiting, running] = [await harness.connect(), await harness.connect()];
   const inspecting = await harness.connect();
   inspecting.send(buildRequest('POST', '/internal/get', { body: '{"key":"a"}' }));
@@ -322,7 +322,7 @@ test('a client that disconnects leaves nothing behind, whatever was waiting or r
   waiting.close();
   harness.node.read = undefined;
   for (const read of reads) read.complete();
-  finishInspection();
+  finishInspection(undefined);
   await waitForIdle(harness);
   assert.equal((await harness.request('GET', '/health')).status, 200);
   await waitForIdle(harness);

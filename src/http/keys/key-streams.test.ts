@@ -139,7 +139,9 @@ test('pipelined streams that never got the socket close with their connection', 
   }
   client.close();
   await until(() => harness.node.watchers.size === 0);
-  assert.equal(harness.node.watchedKeyCount(), 0);
+  // A key counts until its last poll returns.
+  for (const key of ['a', 'b']) await harness.request('PUT', `/kv/${key}`, { body: 'x' });
+  await until(() => harness.node.watchedKeyCount() === 0);
 });
 
 test('a node that is cut off ends its streams, and marks new ones', async (t) => {
@@ -151,7 +153,7 @@ test('a node that is cut off ends its streams, and marks new ones', async (t) =>
     await connect(`127.0.0.1:${port}`).publish('news', '');
   const first = await open();
   assert.deepEqual([first.headers.get('x-keep-alive-ms'), first.headers.get('x-cut-off')], ['3000', null]);
-  Object.assign(node.master, { isCutOff: true });
+  Object.defineProperty(node.master, 'isCutOff', { value: true });
   t.mock.timers.tick(1_000);
   assert.equal(await first.text(), ': subscribed\n\n');
   const later = await open();

@@ -67,12 +67,12 @@ test('a key has the type json exactly if the client library parses its value', a
 test('the first page names every first-level branch that the user may read, up to 1,000', async (context) => {
   const { access } = createAccess({ ops: { isAdmin: true }, alice: { read: ['cart/', 'session:'] } });
   const { request, node } = await startHarness(context, { access });
-  const put = (count: number, name: (number: number) => string): Promise<unknown> =>
-    Promise.all(
-      Array.from({ length: count }, (_, number) =>
-        node.put({ key: Buffer.from(name(number)), value: Buffer.from('1') }),
-      ),
-    );
+  const put = async (count: number, name: (number: number) => string): Promise<void> => {
+    const keys = Array.from({ length: count }, (_, number) => Buffer.from(name(number)));
+    // More at once would overload the node.
+    while (keys.length > 0)
+      await Promise.all(keys.splice(0, 200).map((key) => node.put({ key, value: Buffer.from('1') })));
+  };
   const firstPage = async (name: string): Promise<TreePage> => {
     const reply = await request('GET', '/keys/tree', { headers: { Authorization: `Bearer ${name}-token` } });
     return JSON.parse(String(reply.body)) as TreePage;

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import type { TimeBounds } from '../../core/clock/time-bounds.ts';
+import { createCurrentValue } from '../../node/requests/api/update-request.ts';
 import { Hash } from '../../values/collections/hash.ts';
 import { startHarness, type Harness, type Reply } from '../../../test/support/frontends/test-harness.ts';
 import { encodeValue } from '../../values/redis-value.ts';
@@ -24,7 +26,7 @@ function fieldsOf(reply: Reply): Readonly<Record<string, unknown>> {
 
 test('a conditional write applies only if its condition holds, and reports the current version', async (t) => {
   const { request, node, held } = await startWithValue(t);
-  const start = new Map(node.records);
+  const start = await node.records.list();
   const bare = held.slice(1, -1);
   const conditions: [key: string, Headers, isMet: boolean][] = [
     ['a', { 'If-Match': held }, true],
@@ -48,8 +50,7 @@ test('a conditional write applies only if its condition holds, and reports the c
     for (const method of ['PUT', 'DELETE']) {
       // The second goes through `node:http`, the first through the direct path.
       for (const lane of [{}, { 'X-Other': '1' }]) {
-        node.records.clear();
-        for (const [name, record] of start) node.records.set(name, record);
+        await node.records.reset(start);
         const what = `${method} ${key} ${JSON.stringify({ ...condition, ...lane })}`;
         const headers = { ...condition, ...lane, ...json };
         const reply = await request(method, `/kv/${key}`, {
@@ -141,7 +142,7 @@ test('numbers of 64 bits are added exactly, and keep their type', async (t) => {
     ['', '1', 409, 'NOT_A_NUMBER'],
     ['1.5', '1', 409, 'NOT_A_NUMBER'],
   ] as const) {
-    node.records.clear();
+    await node.records.reset();
     const type = { 'Content-Type': 'text/x-count' };
     if (held !== undefined) await request('PUT', '/kv/n', { body: held, headers: type });
     const reply = await request('POST', `/kv/n?add=${add}`, { headers: json });
@@ -170,7 +171,7 @@ test('an addition whose sum would be below the minimum changes nothing', async (
     [undefined, 'add=-1&least=0', undefined],
     [undefined, 'add=1&least=0', '1'],
   ] as const) {
-    node.records.clear();
+    await node.records.reset();
     if (held !== undefined) await request('PUT', '/kv/n', { body: held });
     const before = await request('GET', '/kv/n');
     const reply = await request('POST', `/kv/n?${query}`, { headers: json });
@@ -214,7 +215,6 @@ test('a write with an unknown outcome lists its attempts, and a retry with them 
   await request('PUT', '/kv/n', { body: '41' });
   for (const [method, target, headers, status] of requests) {
     const body = method === 'PUT' ? { body: 'x' } : {};
-    node.unacknowledgedAttempts.length = 0;
     node.updateOverride = async () => lost;
     const open = await request(method, target, { headers, ...body });
     assert.equal(open.status, 503);
@@ -230,17 +230,23 @@ test('a write with an unknown outcome lists its attempts, and a retry with them 
     assert.equal(busy.headers['x-retry-of'], retryOf);
     assert.equal(fieldsOf(await request(method, target, { headers, ...body }))['outcome'], 'not-applied');
 
-    node.updateOverride = undefined;
-    node.unacknowledgedAttempts.push(second);
+    const stored =
+      method === 'POST'
+        ? createCurrentValue(node.records.get('n')?.version ?? assert.fail(), undefined)
+        : undefined;
+    node.updateOverride = async () => ({ kind: 'repeated', attempt: second, stored });
     const repeated = await request(method, target, again);
+    assert.deepEqual(node.updates.at(-1)?.retryOf, [first, second]);
     assert.equal(repeated.status, status);
     assert.equal(repeated.body.toString(), method === 'POST' ? '41' : '');
     assert.equal('x-replicas-answered' in repeated.headers, false, 'nothing was written for this answer');
     if (method !== 'POST') assert.equal(repeated.headers['etag'], '"5-2-n2.x"');
   }
   assert.equal((await request('GET', '/kv/a')).status, 404, 'nothing was done twice');
-  node.unacknowledgedAttempts.length = 0;
-  const reapplied = await request('POST', '/kv/n?add=1', { headers: { 'X-Retry-Of': '"5-1-n2.x"' } });
+  node.updateOverride = undefined;
+  const reapplied = await request('POST', '/kv/n?add=1', {
+    headers: { 'X-Retry-Of': `"${node.wallMs + 1}-1-n2.x"` },
+  });
   assert.equal(reapplied.body.toString(), '42');
 });
 
@@ -258,10 +264,7 @@ test('an outcome that can no longer be determined lists no attempts', async (t) 
 });
 
 test('a retried write does not report the version of a later write', async (t) => {
-  const { request, node, held } = await startWithValue(t);
-  const [record] = node.records.values();
-  assert.ok(record !== undefined);
-  node.unacknowledgedAttempts.push(record.version.dot);
+  const { request, held } = await startWithValue(t);
   for (const [body, isOwn] of [
     ['old', true],
     ['mine', false],
@@ -329,7 +332,10 @@ test('collections are read as JSON, or as stored if Accept names their type', as
 
 test("the TTL of an atomic update counts from the majority's time, and the TTL of a plain write from the local clock", async (t) => {
   const { request, node } = await startHarness(t);
-  node.majorityAheadMs = 240;
+  const updateKeys = node.updateKeys.bind(node);
+  const ahead = (time: TimeBounds): TimeBounds => ({ ...time, latestMs: time.latestMs + 240 });
+  node.updateKeys = (update) =>
+    updateKeys({ ...update, decide: (values, time, dot) => update.decide(values, ahead(time), dot) });
   await request('PUT', '/kv/lock?ttl=1000', { body: 'holder', headers: { 'If-None-Match': '*' } });
   await request('POST', '/kv/count?add=1&ttl=1000');
   await request('POST', '/keys', {

@@ -4,9 +4,9 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 
 import { RemoteHome } from '../../../test/support/frontends/remote-home.ts';
-import { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
 import { startHarness, type Harness } from '../../../test/support/frontends/test-harness.ts';
 import type { SiblingPrefix } from '../../core/siblings/sibling-keys.ts';
+import { startTestNode } from '../../../test/support/node/test-node.ts';
 
 interface Regions {
   readonly us: Harness;
@@ -15,7 +15,7 @@ interface Regions {
 }
 
 async function startRegions(t: TestContext, siblings: readonly SiblingPrefix[] = []): Promise<Regions> {
-  const [follower, home] = [new MemoryNode(siblings), new MemoryNode(siblings)];
+  const [follower, home] = [await startTestNode(t, { siblings }), await startTestNode(t, { siblings })];
   const way = new RemoteHome(follower, home);
   return { us: await startHarness(t, { node: follower }), eu: await startHarness(t, { node: home }), way };
 }

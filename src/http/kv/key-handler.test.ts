@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { Hash } from '../../values/collections/hash.ts';
-import { quorumNotMet } from '../../../test/support/frontends/memory-node.ts';
 import { test } from 'node:test';
 import { StoreError } from '../../core/errors.ts';
 import { clientLimits } from '../../serving/client-limits.ts';
@@ -13,7 +12,14 @@ import { encodeRecord } from '../../core/record/record.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { ReadRequest } from '../../node/requests/api/client-request.ts';
 import { encodeValue } from '../../values/redis-value.ts';
-import { buildRequest, startHarness, type Reply } from '../../../test/support/frontends/test-harness.ts';
+import {
+  startClusterHarness,
+  buildRequest,
+  startHarness,
+  type Reply,
+} from '../../../test/support/frontends/test-harness.ts';
+import { quorumNotMet } from '../../../test/support/node/intercepted-requests.ts';
+import { fastForward } from '../../../test/support/node/test-node.ts';
 
 const dot = { wallMs: 5, counter: 1, actor: 'n2.x' };
 const json = { Accept: 'application/json' };
@@ -23,18 +29,18 @@ function jsonOf(reply: Reply): unknown {
 }
 
 test('a value is read back as it was written, under its version', async (t) => {
-  const { request } = await startHarness(t);
+  const { request, node } = await startHarness(t);
   const put = await request('PUT', '/kv/a', { body: 'hello' });
   assert.equal(put.status, 204);
-  assert.equal(put.headers['etag'], '"1700000000000-0-n1.test"');
+  assert.equal(put.headers['etag'], `"1700000000000-0-${node.actor}"`);
   const get = await request('GET', '/kv/a');
   assert.equal(get.status, 200);
   assert.equal(get.body.toString(), 'hello');
   assert.equal(get.headers['content-type'], 'application/octet-stream');
   assert.equal(get.headers['content-length'], '5');
   assert.equal(get.headers['etag'], put.headers['etag']);
-  assert.equal(get.headers['x-replicas-answered'], '2');
-  assert.equal(get.headers['x-replicas-required'], '2');
+  assert.equal(get.headers['x-replicas-answered'], '1');
+  assert.equal(get.headers['x-replicas-required'], '1');
 });
 
 test('a value may be any bytes, whether it is sent with the headers or separately', async (t) => {
@@ -81,7 +87,7 @@ test('a deleted key is not found, and the tombstone has a version', async (t) =>
 });
 
 test('deleting a key that never existed succeeds, and a missing key has no version', async (t) => {
-  const { request } = await startHarness(t);
+  const { request } = await startClusterHarness(t);
   const get = await request('GET', '/kv/a', { headers: json });
   assert.equal(get.status, 404);
   assert.equal(get.headers['etag'], undefined);
@@ -160,7 +166,8 @@ test('a key at the limit is stored, one byte more is refused', async (t) => {
 });
 
 test('quorum, timeout, context and expiry of a request reach the coordinator', async (t) => {
-  const { request, node } = await startHarness(t);
+  const { request, node } = await startClusterHarness(t);
+  node.site.stopTime();
   await request('PUT', '/kv/a?r=1&w=3&mode=strict&timeout=250&ttl=1000', {
     body: 'x',
     headers: { 'X-Causal-Context': '"5-1-n2.x"' },
@@ -176,25 +183,22 @@ test('quorum, timeout, context and expiry of a request reach the coordinator', a
     timeoutMs: 250,
     ttlMs: 1_000,
     context: dot,
+    contentType: undefined,
     expiresAtMs: node.wallMs + 1_000,
   });
   await request('GET', '/kv/a?r=3');
   assert.equal(node.gets[0]?.r, 3);
-  node.wallMs += 1_000;
+  const expiresAtMs = node.wallMs + 1_000;
+  await fastForward(node, () => node.wallMs > expiresAtMs);
   assert.equal((await request('GET', '/kv/a')).status, 404);
 });
 
 test("a write carries its client's deadline", async (t) => {
   const { request, node } = await startHarness(t);
-  const put = node.put.bind(node);
   const until: unknown[] = [];
   node.requests.put = (writes) => {
     until.push(...writes.map(({ client }) => client?.clientDeadlineMs));
     for (const write of writes) write.onOutcome({ kind: 'refused', code: 'STOPPING', message: '' });
-  };
-  node.put = (asked) => {
-    until.push(asked.client?.clientDeadlineMs);
-    return put(asked);
   };
   // The second goes through `node:http`.
   for (const lane of [{}, { 'X-Other': '1' }]) {
@@ -266,15 +270,15 @@ test('If-None-Match omits the body of a version that the client has', async (t) 
 test('an ETag matches until the value changes, however often consensus rewrites it', async (t) => {
   const { request, node } = await startHarness(t);
   const key = Buffer.from('a');
-  const writeAgain = (wallMs: number, repeats: boolean): void => {
+  const writeAgain = async (wallMs: number, repeats: boolean): Promise<void> => {
     const history = nextHistory(node.records.get('a'), repeats);
     const fields = { key, value: Buffer.from('x'), dot: { wallMs, counter: 0, actor: 'n2.x' }, history };
-    node.records.set('a', encodeRecord(fields, crc32, murmur3));
+    await node.records.set(encodeRecord(fields, crc32, murmur3));
   };
-  writeAgain(1, false);
+  await writeAgain(1, false);
   const shown: string[] = [];
   for (const wallMs of [2, 3, 4, 5]) {
-    writeAgain(wallMs, true);
+    await writeAgain(wallMs, true);
     shown.push((await request('GET', '/kv/a')).headers['etag'] ?? '');
   }
   for (const tag of shown) {

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
 import { createBudget, exhaust } from '../../../test/support/frontends/reply-budgets.ts';
 import { startHarness, until } from '../../../test/support/frontends/test-harness.ts';
 import { multibulk, startRedisHarness } from '../../../test/support/redis/test-harness.ts';
@@ -8,12 +7,12 @@ import { collectionCodecs, decodeCollection, encodeCollection } from '../../valu
 import { Hash } from '../../values/collections/hash.ts';
 import { collectionToJson } from '../../values/json-value.ts';
 import { openLargeValue } from '../../values/redis-value.ts';
+import { startTestNode } from '../../../test/support/node/test-node.ts';
 
 const names = Array.from({ length: 600 }, (_, at) => `"],"last_id":${at}`.padEnd(1_000, 'é'));
 
 test('a collection that is converted part by part waits for memory, and equals one that is converted whole [slow]', async (context) => {
-  const [node, replyBudget] = [new MemoryNode(), createBudget(4 << 20)];
-  node.treeThresholdBytes = 4_096;
+  const [node, replyBudget] = [await startTestNode(context), createBudget(4 << 20)];
   const redis = await startRedisHarness(context, { node, replyBudget });
   const http = await startHarness(context, { node, replyBudget, redis: redis.frontend.gateway });
   const client = await redis.connect();
@@ -59,8 +58,7 @@ test('a collection that is converted part by part waits for memory, and equals o
 });
 
 test('no reply contains the value of an expired hash field', async (context) => {
-  const node = new MemoryNode([{ prefix: 'cart:', redis: 'refuse' }]);
-  node.treeThresholdBytes = 4_096;
+  const node = await startTestNode(context, { siblings: [{ prefix: 'cart:', redis: 'refuse' }] });
   const redis = await startRedisHarness(context, { node });
   const http = await startHarness(context, { node });
   const client = await redis.connect();

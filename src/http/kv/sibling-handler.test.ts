@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { quorumNotMet } from '../../../test/support/frontends/memory-node.ts';
 import { test } from 'node:test';
 
 import { createAccess } from '../../../test/support/access/known-users.ts';
@@ -15,6 +14,7 @@ import { encodeRecord } from '../../core/record/record.ts';
 import { emptyContext } from '../../core/siblings/causal-context.ts';
 import { encodeSiblings, siblingsContentType } from '../../core/siblings/sibling-codec.ts';
 import { murmur3 } from '../../core/ring/partitioner.ts';
+import { quorumNotMet } from '../../../test/support/node/intercepted-requests.ts';
 
 const siblings = [{ prefix: 'cart/', redis: 'refuse' }] as const;
 const path = '/kv/cart/1';
@@ -128,7 +128,7 @@ test('a request that needs a single value is refused with advice, and nothing is
   const other = await request('PUT', '/kv/cart/2', { body: 'x' });
   const misplaced = await request('PUT', path, { body: 'x', headers: contextOf(other) });
   assert.equal(misplaced.status, 400);
-  assert.deepEqual([...node.records.keys()], ['cart/2']);
+  assert.deepEqual(await node.records.keys(), ['cart/2']);
 });
 
 test('sibling writes handle a chunked body and a missed quorum, and plain keys are unaffected', async (context) => {
@@ -199,10 +199,9 @@ test('an imported value is not hidden by the next write', async (context) => {
 test("a client that read the key's earlier plain value replaces it by its ETag", async (context) => {
   const { request, node } = await startHarness(context, { siblings });
   const { etag = '' } = (await request('PUT', '/kv/plain', { body: 'old' })).headers;
-  const [dot] = [...node.records.values()].map(({ version }) => version.dot);
+  const [dot] = (await node.records.list()).map(({ version }) => version.dot);
   assert.ok(dot !== undefined);
-  node.records.set(
-    'cart/1',
+  await node.records.set(
     encodeRecord({ key: Buffer.from('cart/1'), dot, value: Buffer.from('old') }, crc32, murmur3),
   );
   assert.equal(String((await request('GET', path)).body), 'old');

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
 import { buildRequest, startHarness, until } from '../../../test/support/frontends/test-harness.ts';
 import { id } from '../../../test/support/node/membership-helpers.ts';
 import type { WorkerReply, WorkerRequest, WorkersApi } from '../../node/workers/worker-requests.ts';
+import { startTestNode } from '../../../test/support/node/test-node.ts';
 
 for (const [name, request] of [
   ['a conditional write', buildRequest('PUT', '/kv/a', { headers: { 'If-Match': '*' }, body: 'old' })],
@@ -22,7 +22,7 @@ for (const [name, request] of [
       },
       serve: () => undefined,
     };
-    const http = await startHarness(t, { node: Object.assign(new MemoryNode(), { workers }) });
+    const http = await startHarness(t, { node: Object.assign(await startTestNode(t), { workers }) });
     const client = await http.connect();
     client.send(request);
     await until(() => forwarded.length === 1);

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../../core/config.ts';
-import { startHarness } from '../../../test/support/frontends/test-harness.ts';
+import { startClusterHarness, startHarness } from '../../../test/support/frontends/test-harness.ts';
 import { unreachableWarnings, statsSchema, type MemberStats, type PeerHttpClient } from './cluster-routes.ts';
+import { reportSampleStatus } from '../../../test/support/frontends/sample-status.ts';
 
 interface ClusterPage {
   readonly quorum: object;
@@ -28,7 +29,8 @@ const stats: MemberStats = {
 };
 
 test("a node's summary has the warnings of status, except those about tombstone floors", async (t) => {
-  const { request } = await startHarness(t);
+  const { request, node } = await startHarness(t);
+  reportSampleStatus(node);
   const own = statsSchema.parse(JSON.parse(String((await request('GET', '/debug/figures')).body)));
   assert.deepEqual(
     {
@@ -67,7 +69,8 @@ test('the cluster summary lists the members in order, each with its own statisti
     getStats: async () => stats,
     fetchJson: async () => undefined,
   };
-  const { node, request } = await startHarness(t, { peerClient });
+  const { node, request } = await startClusterHarness(t, { peerClient });
+  reportSampleStatus(node);
   const [peer] = node.peers();
   assert.ok(peer !== undefined);
   const ask = async (): Promise<ClusterPage> =>
@@ -89,7 +92,7 @@ test('the cluster summary lists the members in order, each with its own statisti
 
   const n10 = { ...peer, id: 'n10' as NodeId, up: false, silentMs: 250_000 };
   node.peers = () => [n10, { ...peer, suspect: true }];
-  node.currentReadiness = { ready: false, read: true, write: false, message: 'too few nodes for writes' };
+  node.readiness = () => ({ ready: false, read: true, write: false, message: 'too few nodes for writes' });
   const ill = await ask();
   const states = ill.members.map(({ id, state }) => `${id} ${state}`);
   assert.deepEqual(states, ['n1 up', 'n2 slow', 'n10 down']);

@@ -5,7 +5,6 @@ import { test, type TestContext } from 'node:test';
 import { createAccess } from '../../../test/support/access/known-users.ts';
 import { startHarness, type Reply } from '../../../test/support/frontends/test-harness.ts';
 import { startRedisHarness } from '../../../test/support/redis/test-harness.ts';
-import { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
 import { StoreError } from '../../core/errors.ts';
 import type { Observer } from '../../ports/observer.ts';
@@ -14,13 +13,14 @@ import { createRequestHistory } from '../../serving/recent/request-history.ts';
 import type { ActivityPage, RequestsPage } from '../../api/console-schemas.ts';
 import { RecentLoad } from '../../diagnosis/recent-load.ts';
 import { mergeRequestPages, requestWarnings } from '../../diagnosis/recent-requests-json.ts';
+import { startTestCluster, startTestNode } from '../../../test/support/node/test-node.ts';
 
 const authAs = (name: string): { headers: Record<string, string> } => ({
   headers: { Authorization: `Bearer ${name}-token` },
 });
 
-async function startWithUsers(context: TestContext, { hasRedisUsers = false } = {}) {
-  const node = new MemoryNode();
+async function startWithUsers(context: TestContext, { hasRedisUsers = false, hasPeers = false } = {}) {
+  const [node] = hasPeers ? await startTestCluster(context) : [await startTestNode(context)];
   const history = createRequestHistory(node);
   const { access } = createAccess({
     ops: { isAdmin: true },
@@ -175,7 +175,7 @@ test('the requests that are listed as failed are those that are charted as error
 });
 
 test("the console's own failures are not listed, and a node that does not report is named", async (context) => {
-  const { node, http, read } = await startWithUsers(context);
+  const { node, http, read } = await startWithUsers(context, { hasPeers: true });
   const [peer = assert.fail()] = node.peers();
   node.peers = () => [{ ...peer, up: false }];
   node.updateKeys = async () => ({ kind: 'refused', code: 'OVERLOADED', message: 'refused' });
@@ -193,7 +193,7 @@ test("the console's own failures are not listed, and a node that does not report
 });
 
 test('a failed request is listed with its client, cause and outcome, for users who may read its key', async (context) => {
-  const { node, http, redis, read } = await startWithUsers(context);
+  const { node, http, redis, read } = await startWithUsers(context, { hasPeers: true });
   node.peers = () => [
     {
       id: 'n2' as never,

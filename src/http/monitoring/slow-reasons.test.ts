@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
-import { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
 import { RemoteHome } from '../../../test/support/frontends/remote-home.ts';
 import { createBudget, exhaust } from '../../../test/support/frontends/reply-budgets.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
@@ -11,9 +10,11 @@ import { startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 import { createRequestHistory } from '../../serving/recent/request-history.ts';
 import type { RequestsPage } from '../../api/console-schemas.ts';
 import { remediesByReason } from '../../diagnosis/remedies.ts';
+import { type TestNode, startTestNode } from '../../../test/support/node/test-node.ts';
 
 /** A request is slow only if the test moves the clock forward with `skipTime`. */
-async function start(context: TestContext, node = new MemoryNode()) {
+async function start(context: TestContext, givenNode?: TestNode) {
+  const node = givenNode ?? (await startTestNode(context));
   const realNow = performance.now.bind(performance);
   let skippedMs = 0;
   context.mock.method(performance, 'now', () => realNow() + skippedMs);
@@ -77,7 +78,7 @@ test('execution: a command computes for long, over either protocol', async (cont
 });
 
 test('forwarding: a write waits for its home region, unless it is sent there', async (context) => {
-  const [follower, home] = [new MemoryNode(), new MemoryNode()];
+  const [follower, home] = [await startTestNode(context), await startTestNode(context)];
   const way = new RemoteHome(follower, home);
   const { redis, http, listReasons, skipTime } = await start(context, follower);
   await startHarness(context, { node: home });

@@ -3,8 +3,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { createAccess } from '../../../test/support/access/known-users.ts';
-import { withGroups } from '../../../test/support/frontends/grouped-node.ts';
-import { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
 import { RemoteHome } from '../../../test/support/frontends/remote-home.ts';
 import { startHarness, until } from '../../../test/support/frontends/test-harness.ts';
 import { withWorkers } from '../../../test/support/redis/simulated-workers.ts';
@@ -13,12 +11,13 @@ import type { Access } from '../../serving/access/access.ts';
 import { createRequestHistory } from '../../serving/recent/request-history.ts';
 import type { RequestsPage } from '../../api/console-schemas.ts';
 import type { TrafficPage } from '../../api/traffic-schemas.ts';
+import { startTestNode, type TestNode } from '../../../test/support/node/test-node.ts';
 
 type Headers = Record<string, string>;
 const staleTag = '"1700000000000-0-n1.aaaaaa"';
 
-async function startFrontends(context: TestContext, options: { node?: MemoryNode; access?: Access } = {}) {
-  const { node = new MemoryNode() } = options;
+async function startFrontends(context: TestContext, options: { node?: TestNode; access?: Access } = {}) {
+  const { node = await startTestNode(context) } = options;
   const history = createRequestHistory(node);
   const redis = await startRedisHarness(context, { node, history });
   const http = await startHarness(context, { ...options, node, history, redis: redis.frontend.gateway });
@@ -48,7 +47,7 @@ const toPairs = ({ keys }: TrafficPage['hot_keys']['busiest']): string[] =>
   keys.map(({ key, value }) => `${key} ${value}`);
 
 test('metrics count requests, errors and conflicts by operation', async (context) => {
-  const node = new MemoryNode();
+  const node = await startTestNode(context);
   const { redis, http, get, post, readCounter, readTraffic } = await startFrontends(context, { node });
   const client = await redis.connect();
   for (const request of ['WATCH same a', 'SET a 1', 'MULTI', 'INCR a', 'EXEC', 'LPUSH a 1', 'NONSENSE'])
@@ -203,7 +202,7 @@ test('a large reply is charged to its own key, under its stored name', async (co
 });
 
 test('a hot hash tag is among the hot keys, unless one key has all of its requests', async (context) => {
-  const node = withGroups(new MemoryNode(), ['{}']);
+  const node = await startTestNode(context, { groups: ['{}'] });
   const http = await startHarness(context, { history: createRequestHistory(node) });
   for (const key of ['{shop}1', '{shop}2', 'cart:{shop}', '{one}a', '{one}a'])
     await http.request('GET', `/kv/${encodeURIComponent(key)}`);
@@ -240,7 +239,7 @@ test('a hot key is named only to users who may read it', async (context) => {
 });
 
 test('a disk that hangs is named, and not the key whose requests fail', async (context) => {
-  const node = new MemoryNode();
+  const node = await startTestNode(context);
   context.mock.method(node, 'peers', () => []);
   context.mock.method(node, 'health', () => ({ ok: false, code: 'DISK_SLOW', message: '' }));
   const { history, readTraffic } = await startFrontends(context, { node });
@@ -287,7 +286,7 @@ test('a finding is one short, printable line, whatever the key', async (context)
 });
 
 test('a request that another region runs counts only where it arrived', async (context) => {
-  const [follower, home] = [new MemoryNode(), new MemoryNode()];
+  const [follower, home] = [await startTestNode(context), await startTestNode(context)];
   const link = new RemoteHome(follower, home);
   const [us, eu] = [
     await startFrontends(context, { node: follower }),

@@ -4,11 +4,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import {
-  idleGroupOptions,
-  MemoryNode,
-  noLocalKnowledge,
-} from '../../../test/support/frontends/memory-node.ts';
-import {
   apiOf,
   bytes,
   withSimCluster,
@@ -16,16 +11,13 @@ import {
   readText,
   type SimHarness,
 } from '../../../test/support/node/sim-harness.ts';
-import type { NodeConfig, NodeId } from '../../core/config.ts';
+import type { NodeId } from '../../core/config.ts';
 import { GroupKeys } from '../../core/groups/group-keys.ts';
 import { readsAsDeleted } from '../../core/record/record.ts';
-import { murmur3 } from '../../core/ring/partitioner.ts';
 import type { NodeApi } from '../node-api.ts';
-import { createDelete, createRead } from '../requests/api/client-request.ts';
-import type { ReadOutcome, WriteOutcome } from '../requests/api/request-outcomes.ts';
+import type { WriteOutcome } from '../requests/api/request-outcomes.ts';
 import { withPages } from '../pages/tree-pages.ts';
-import { GroupedKeys } from './grouped-keys.ts';
-import type { RecordRequests } from '../transactions/record-requests.ts';
+import { startTestNode } from '../../../test/support/node/test-node.ts';
 
 /** Sends a request as soon as a node takes requests, and repeats it until the node has executed it. */
 async function askAtLast<Outcome extends { readonly kind: string }>(
@@ -172,51 +164,35 @@ test('a new cluster whose nodes all start has nothing outside of its groups', ()
     return Promise.resolve();
   }));
 
-/** The key groups of a node whose new cluster has not been founded yet. */
-function createAwaitedGroups(node: MemoryNode): GroupedKeys {
-  const keys = new GroupKeys({ has: () => false });
-  keys.configure(['{}'], [], true);
-  const records: Partial<RecordRequests> = {
-    updateRecords: (request) => node.changeRecords(request),
-  };
-  return new GroupedKeys({
-    ...idleGroupOptions,
-    partitioner: murmur3,
-    keys,
-    records: { ...(records as RecordRequests), ...noLocalKnowledge },
-    config: () => ({}) as NodeConfig,
-  });
-}
-
-test('a transaction commits nothing if it catches the refusal of a group that is not enabled yet', async () => {
-  const node = new MemoryNode();
+test('a transaction commits nothing if it catches the refusal of a group that is not enabled yet', async (t) => {
+  const configure = t.mock.method(GroupKeys.prototype, 'configure');
+  const node = await startTestNode(t, { groups: ['{}'] });
+  // A node that really waits for the founding could not run the round.
+  const [{ this: keys } = assert.fail()] = configure.mock.calls;
+  (keys as GroupKeys).configure(['{}'], [], true);
   const key = bytes('plain');
-  const outcome = await createAwaitedGroups(node).updateKeys({
+  const outcome = await node.updateKeys({
     key,
-    client: undefined,
     decide: (getValue) => {
       assert.throws(() => getValue(bytes('{m}1')), { code: 'NOT_READY' });
       return { mutations: [{ key, mutation: { kind: 'put', value: bytes('half') } }], result: undefined };
     },
   });
-  assert.equal(readText(await node.get({ key })), 'missing');
+  assert.equal((await node.local.get(key))?.version, undefined);
   assert.equal(outcome.kind === 'refused' && outcome.code, 'NOT_READY');
 });
 
-test('keys of groups are unavailable until a new cluster is founded', async () => {
-  const node = new MemoryNode();
-  node.changeRecords = () => assert.fail("a Paxos round began on the group's record");
-  const groups = createAwaitedGroups(node);
+test('keys of groups are unavailable until a new cluster is founded', async (t) => {
+  const node = await startTestNode(t, { members: ['n1', 'n2', 'n3'], groups: ['{}'] });
   const key = bytes('{m}1');
   const outcomes = [
-    await groups.updateKeys({ key, decide: () => ({ mutations: [], result: undefined }), client: undefined }),
-    await groups.readSnapshot({ key }),
-    await new Promise<WriteOutcome>((resolve) =>
-      groups.requests.put([createDelete(murmur3, { key, client: undefined }, resolve)]),
-    ),
-    await new Promise<ReadOutcome>((resolve) => groups.requests.get([createRead(murmur3, { key }, resolve)])),
+    await node.updateKeys({ key, decide: () => ({ mutations: [], result: undefined }) }),
+    await node.readSnapshot({ key }),
+    await node.delete({ key }),
+    await node.get({ key }),
   ];
   for (const outcome of outcomes) assert.equal('code' in outcome && outcome.code, 'NOT_READY');
+  assert.equal(node.storage().logEntries, 0, "no Paxos round began on the group's record");
 });
 
 // About one seed in six lets a write overtake another, if writes are not queued.

@@ -354,7 +354,7 @@ test('multi-key commands, transactions and scripts are refused if one key is not
   assert.equal(await say('SET cart/2 x'), '+QUEUED\r\n');
   assert.match(await say('SET other x'), /^-NOPERM /);
   assert.match(await say('EXEC'), /^-EXECABORT /);
-  assert.deepEqual([...node.records.keys()], ['cart/1']);
+  assert.deepEqual(await node.records.keys(), ['cart/1']);
 
   // Requests that arrive in the same packet as AUTH wait for it.
   const client = await connect();

@@ -99,8 +99,8 @@ test('pipelined updates of one key are batched in order, and each gets its own r
   const harness = await startRedisHarness(context);
   const { node } = harness;
   let changes = 0;
-  const change = node.changeRecords.bind(node);
-  node.changeRecords = async (request) => {
+  const change = node.updateKeys.bind(node);
+  node.updateKeys = async (request) => {
     changes++;
     await yieldToEventLoop();
     return await change(request);
@@ -135,6 +135,7 @@ test('pipelined updates of one key are batched in order, and each gets its own r
   assert.equal(changes, 2);
 
   // The second field fits into the value, but the third does not.
+  node.treeThresholdBytes = Infinity;
   const long = Buffer.alloc(400 * 1024);
   client.send(Buffer.concat(['a', 'b', 'c'].map((field) => multibulk('HSET', 'hash', field, long))));
   const [first, second, third] = await client.replies(3);
@@ -146,10 +147,10 @@ test('slow pipelined updates are split into several batches, and keep their orde
   const harness = await startRedisHarness(context);
   const { node } = harness;
   let nowMs = node.wallMs;
-  Object.defineProperty(node, 'wallMs', { get: () => (nowMs += batchCpuMsMax / 2) });
-  const change = node.changeRecords.bind(node);
+  node.wallNow = () => (nowMs += batchCpuMsMax / 2);
+  const change = node.updateKeys.bind(node);
   let changes = 0;
-  node.changeRecords = async (request) => {
+  node.updateKeys = async (request) => {
     changes++;
     await yieldToEventLoop();
     return await change(request);
@@ -167,11 +168,11 @@ test('slow pipelined updates are split into several batches, and keep their orde
 test('updates of one key by many clients share a batch until it is evaluated, and a disconnected client delays nobody', async (context) => {
   const harness = await startRedisHarness(context);
   const { node } = harness;
-  const change = node.changeRecords.bind(node);
+  const change = node.updateKeys.bind(node);
   const begun = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const end = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const gone: boolean[] = [];
-  node.changeRecords = async (request) => {
+  node.updateKeys = async (request) => {
     const at = gone.push(false) - 1;
     begun[at]?.resolve();
     await end[at]?.promise;
@@ -205,8 +206,8 @@ test('the single-key commands and the scripts of a connection never share a batc
   const client = await harness.connect();
   client.send(multibulk('CLIENT', 'ID'));
   const id = (await client.reply()).slice(1).trim();
-  const change = harness.node.changeRecords.bind(harness.node);
-  harness.node.changeRecords = async (request) => {
+  const change = harness.node.updateKeys.bind(harness.node);
+  harness.node.updateKeys = async (request) => {
     await yieldToEventLoop();
     return await change(request);
   };
@@ -232,8 +233,8 @@ test('a user who has just lost a permission is refused, and the rest of the batc
   const [ada, bob] = [await harness.connect(), await harness.connect()];
   await call(ada, 'AUTH ada ada-token');
   await call(bob, 'AUTH bob bob-token');
-  const change = node.changeRecords.bind(node);
-  node.changeRecords = async (request) => {
+  const change = node.updateKeys.bind(node);
+  node.updateKeys = async (request) => {
     while (harness.frontend.stats.commandsProcessed < 4) await yieldToEventLoop();
     access.users = createUsers({ ada: rights.ada, bob: {} });
     return await change(request);

@@ -17,7 +17,6 @@ async function filled(context: TestContext, waitMsMax?: number, unorderedPrefixe
     groups: ['{}'],
     unorderedPrefixes,
   });
-  harness.node.treeThresholdBytes = 4_096;
   const client = await harness.connect();
   const commands = [
     ['RPUSH', 'list', ...items],
@@ -99,7 +98,7 @@ test('an update that waits for memory takes effect once, and later updates of it
 
 test('at the deadline, a transaction, a script and a pop are refused, and have changed nothing [slow]', async (context) => {
   const { client, replyBudget } = await filled(context, 20);
-  exhaust(replyBudget);
+  const release = exhaust(replyBudget);
   const refused = /^-BUSY this node has no memory for a large reply/;
   for (const command of ['MULTI', 'INCR count', 'LRANGE list 0 -1']) await call(client, command);
   for (const command of [
@@ -111,6 +110,7 @@ test('at the deadline, a transaction, a script and a pop are refused, and have c
     'GETDEL text',
   ])
     assert.match(String(await call(client, command)), refused, command);
+  release();
   assert.deepEqual([await call(client, 'EXISTS count text'), await call(client, 'LLEN list')], [1, 400]);
 });
 

@@ -70,7 +70,7 @@ test('FLUSHDB deletes the keys of one database, and FLUSHALL those of all', asyn
   await call(client, 'SELECT 1');
   await call(client, 'FLUSHALL');
   assert.equal(await keys(2), 0);
-  assert.ok([...node.records.values()].every(({ version }) => version.tombstone));
+  assert.ok((await node.records.list()).every(({ version }) => version.tombstone));
 });
 
 test('a transaction may flush all keys, in order with the commands before and after the flush', async (context) => {

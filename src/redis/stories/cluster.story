@@ -132,8 +132,8 @@ CLUSTER INFO
     cluster_slots_fail:0
     cluster_known_nodes:3
     cluster_size:2
-    cluster_current_epoch:3
-    cluster_my_epoch:3
+    cluster_current_epoch:1
+    cluster_my_epoch:1
     
 CLUSTER MYID
     $40

@@ -60,7 +60,7 @@ CONFIG GET notify-* [s]lowlog-log*
 CONFIG GET nothing
     *0
 INFO persistence
-    $322
+    $316
     # Persistence
     loading:0
     rdb_changes_since_last_save:0
@@ -71,10 +71,10 @@ INFO persistence
     aof_rewrite_in_progress:0
     aof_last_bgrewrite_status:ok
     aof_last_write_status:ok
-    aof_current_size:1000
+    aof_current_size:0
     storage_engine:log
     storage_state:open
-    storage_bytes:1000
+    storage_bytes:0
     
 INFO nothing
     $0

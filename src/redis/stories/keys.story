@@ -5,7 +5,10 @@ SCAN 0
     $1
     0
     *0
-MSET user:1 a user:2 b user:3 c order:1 d
+> SET user:1 a | SET user:2 b | SET user:3 c | SET order:1 d
+    +OK
+    +OK
+    +OK
     +OK
 SCAN 0
     *2
@@ -34,7 +37,7 @@ SCAN 0 MATCH user:* COUNT 100
 SCAN 0 COUNT 2
     *2
     $16
-    9006806576146895
+    9006786937880576
     *2
     $6
     user:1
@@ -42,13 +45,18 @@ SCAN 0 COUNT 2
     order:1
 SCAN @next COUNT 2
     *2
-    $1
-    0
+    $16
+    9006855657357312
     *2
     $6
     user:3
     $6
     user:2
+SCAN @next COUNT 2
+    *2
+    $1
+    0
+    *0
 HSET hash a b
     :1
 SCAN 0 TYPE hash

@@ -89,7 +89,7 @@ SET a 1
 WAITAOF 1 1 0
     *2
     :1
-    :1
+    :0
 WAITAOF 2 0 0
     -ERR value is out of range, value must between 0 and 1
 WAITAOF 0 0 -1

@@ -47,3 +47,7 @@ SET a d
     +OK
 WAIT 2 100
     :1
+WAITAOF 1 1 0
+    *2
+    :1
+    :1

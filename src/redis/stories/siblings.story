@@ -56,15 +56,15 @@ SCAN 0 TYPE string
 # Commands that depend on the value are refused.
 
 > INCR cart/1 | SETNX cart/1 a | SET cart/1 a XX | HSET cart/1 a 1 | APPEND cart/1 a | EXPIRE cart/1 9 | GETDEL cart/1
-    -ERR this key keeps siblings
-    -ERR this key keeps siblings
-    -ERR this key keeps siblings
-    -ERR this key keeps siblings
-    -ERR this key keeps siblings
-    -ERR this key keeps siblings
-    -ERR this key keeps siblings
+    -ERR this key keeps siblings, so it has no single value to update atomically: read the siblings, merge them, and write the result
+    -ERR this key keeps siblings, so it has no single value to update atomically: read the siblings, merge them, and write the result
+    -ERR this key keeps siblings, so it has no single value to update atomically: read the siblings, merge them, and write the result
+    -ERR this key keeps siblings, so it has no single value to update atomically: read the siblings, merge them, and write the result
+    -ERR this key keeps siblings, so it has no single value to update atomically: read the siblings, merge them, and write the result
+    -ERR this key keeps siblings, so it has no single value to update atomically: read the siblings, merge them, and write the result
+    -ERR this key keeps siblings, so it has no single value to update atomically: read the siblings, merge them, and write the result
 EVAL "return redis.call('SET', KEYS[1], 1)" 1 cart/1
-    -ERR this key keeps siblings
+    -ERR this key keeps siblings, so it has no single value to update atomically: read the siblings, merge them, and write the result
 > WATCH cart/1 | MULTI | SET cart/1 a | EXEC | GET cart/1
     -ERR cannot WATCH a key that is configured to keep siblings (concurrent versions)
     +OK
@@ -85,7 +85,7 @@ EVAL "return redis.call('SET', KEYS[1], 1)" 1 cart/1
     +OK
     $1
     a
-    -ERR this key keeps siblings
+    -ERR this key keeps siblings, so it has no single value to update atomically: read the siblings, merge them, and write the result
     :1
     $-1
 > MULTI | SET cart/1 a | SET plain b | GET cart/1 | EXEC
@@ -114,7 +114,7 @@ EVAL "return redis.call('SET', KEYS[1], 1)" 1 cart/1
     :1
     $-1
 INCR profile/1
-    -ERR this key keeps siblings
+    -ERR this key keeps siblings, so it has no single value to update atomically: read the siblings, merge them, and write the result
 
 writes unknown
 SET cart/1 a

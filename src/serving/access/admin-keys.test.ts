@@ -154,6 +154,6 @@ test('an anonymous user exports these keys, although it may not read the setting
 async function backUp(context: TestContext, { redis }: Store): Promise<string> {
   const folder = await temporaryFolder(context);
   const node = await startStoredNode(context, { id: 'n1', folder });
-  for (const record of redis.node.records.values()) await node.store.merge(record);
+  for (const record of await redis.node.records.list()) await node.store.merge(record);
   return (await backUpNodes(folder, [node])).backup;
 }

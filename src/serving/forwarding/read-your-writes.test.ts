@@ -2,22 +2,24 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 
-import { withGroups } from '../../../test/support/frontends/grouped-node.ts';
-import { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
 import { waitUntilVisible } from './read-your-writes.ts';
+import { startTestNode } from '../../../test/support/node/test-node.ts';
 
 const key = Buffer.from('{a}lock');
 const never = (): (() => void) => () => undefined;
 
-/** `MemoryNode` answers within one turn of the event loop. */
-function isPending(wait: Promise<void>): Promise<boolean> {
-  return Promise.race([wait.then(() => false), nextTurn(true)]);
+/** A single node answers within a few turns of the event loop. */
+async function isPending(wait: Promise<void>): Promise<boolean> {
+  let isOver = false;
+  void wait.then(() => (isOver = true));
+  for (let turn = 0; turn < 50; turn++) await nextTurn();
+  return !isOver;
 }
 
-test('a key deleted from its key group counts as replicated when it is missing, and a new key when its version arrives', async () => {
+test('a key deleted from its key group counts as replicated when it is missing, and a new key when its version arrives', async (t) => {
   // Both nodes assign the same version ids, so repeating a write stands for its replication.
-  const home = withGroups(new MemoryNode(), ['{}']);
-  const node = withGroups(new MemoryNode(), ['{}']);
+  const home = await startTestNode(t, { groups: ['{}'] });
+  const node = await startTestNode(t, { groups: ['{}'] });
   const write = { key, value: Buffer.from('1') };
   await home.put(write);
   const written = await home.put(write);
@@ -39,8 +41,8 @@ test('a key deleted from its key group counts as replicated when it is missing, 
   assert.equal(await isPending(deletion), false);
 });
 
-test('a reply waits for replication only until the timeout', async () => {
-  const node = new MemoryNode();
+test('a reply waits for replication only until the timeout', async (t) => {
+  const node = await startTestNode(t);
   const waits: number[] = [];
   const soon = (delayMs: number, callback: () => void): (() => void) => {
     waits.push(delayMs);

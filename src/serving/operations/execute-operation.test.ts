@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
 import { globSync, readFileSync } from 'node:fs';
 import path from 'node:path';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 
-import { MemoryNode, quorumNotMet } from '../../../test/support/frontends/memory-node.ts';
 import { noDot } from '../../core/record/dot.ts';
 import type { Mutation, UpdateOutcome } from '../../node/requests/api/update-request.ts';
 import type { WriteOutcome } from '../../node/requests/api/request-outcomes.ts';
@@ -14,12 +13,14 @@ import {
   type AccessMode,
   type Operation,
 } from './execute-operation.ts';
+import { startTestNode, type TestNode } from '../../../test/support/node/test-node.ts';
+import { quorumNotMet } from '../../../test/support/node/intercepted-requests.ts';
 
 const key = Buffer.from('cart');
 const put: Mutation = { kind: 'put', value: Buffer.from('new'), expiresAtMs: 2e12 };
 
-async function storeWithCart(): Promise<NodeAccess & { readonly node: MemoryNode }> {
-  const node = new MemoryNode();
+async function storeWithCart(t: TestContext): Promise<NodeAccess & { readonly node: TestNode }> {
+  const node = await startTestNode(t);
   await node.put({ key, value: Buffer.from('old'), contentType: 'text/plain' });
   node.wallMs += 60_000;
   const after: NodeAccess['after'] = (delayMs, callback) => {
@@ -43,7 +44,7 @@ function workOf(mode: AccessMode, mutation?: Mutation): Operation<string> {
 const answerOf = (outcome: UpdateOutcome<string>): string =>
   outcome.kind === 'done' ? outcome.result : outcome.kind;
 
-test('each mode reads and writes as specified', async () => {
+test('each mode reads and writes as specified', async (t) => {
   for (const [way, change, seen, left, asked] of [
     ['update', put, 'old', 'new', { changes: 1, gets: 0 }],
     ['read', undefined, 'old', 'old', { changes: 0, gets: 1 }],
@@ -53,7 +54,7 @@ test('each mode reads and writes as specified', async () => {
     ['touch', put, 'old', 'old', { changes: 0, gets: 1 }],
     ['no key', undefined, '', 'old', { changes: 0, gets: 0 }],
   ] as const) {
-    const store = await storeWithCart();
+    const store = await storeWithCart(t);
     const { node } = store;
     assert.equal(answerOf(await executeOperation(store, workOf(way, change))), seen, way);
     assert.deepEqual({ changes: node.updates.length, gets: node.gets.length }, asked, way);
@@ -63,7 +64,7 @@ test('each mode reads and writes as specified', async () => {
   }
 });
 
-test('an unfinished operation continues in every mode', async () => {
+test('an unfinished operation continues in every mode', async (t) => {
   for (const mode of ['update', 'read', 'plain read', 'plain write', 'no key'] as const) {
     let parts = 3;
     const { decide } = workOf(mode);
@@ -73,14 +74,14 @@ test('an unfinished operation continues in every mode', async () => {
       decide: (...run) => (parts-- > 0 ? 'unfinished' : decide(...run)),
       client: undefined,
     };
-    assert.equal((await executeOperation(await storeWithCart(), work)).kind, 'done', mode);
+    assert.equal((await executeOperation(await storeWithCart(t), work)).kind, 'done', mode);
     assert.ok(parts < 0, mode);
   }
 });
 
-test('nothing is decided or written after a read that too few replicas answered', async () => {
+test('nothing is decided or written after a read that too few replicas answered', async (t) => {
   for (const mode of ['read', 'plain read', 'plain delete', 'touch'] as const) {
-    const store = await storeWithCart();
+    const store = await storeWithCart(t);
     store.node.read = () => Promise.resolve(quorumNotMet);
     const outcome = await executeOperation(store, {
       mode,
@@ -92,8 +93,8 @@ test('nothing is decided or written after a read that too few replicas answered'
   }
 });
 
-test('a plain write on which the node has thrown may have been stored', async () => {
-  const store = await storeWithCart();
+test('a plain write on which the node has thrown may have been stored', async (t) => {
+  const store = await storeWithCart(t);
   store.node.write = () => assert.fail('broken');
   assert.equal(answerOf(await executeOperation(store, workOf('plain write', put))), 'unknown');
 });
@@ -108,13 +109,14 @@ test('no other frontend file calls the node for an atomic update or a multi-key 
   assert.deepEqual(asking, [path.join('serving', 'operations', 'execute-operation.ts')]);
 });
 
-test('plain writes of several keys share a batch, each has its own outcome, and any unknown outcome makes the result unknown', async () => {
-  const store = await storeWithCart();
+test('plain writes of several keys share a batch, each has its own outcome, and any unknown outcome makes the result unknown', async (t) => {
+  const store = await storeWithCart(t);
   const outcomes: Record<string, WriteOutcome> = {
     a: { kind: 'refused', code: 'OVERLOADED', message: '' },
     b: { kind: 'unknown', code: 'QUORUM_NOT_MET', dot: noDot, acknowledged: 1, required: 2, message: '' },
     c: { kind: 'stored', dot: noDot, acknowledged: 2, required: 2 },
   };
+  store.node.batchSizes.length = 0;
   store.node.write = (request) => Promise.resolve(outcomes[String(request.key)] ?? assert.fail());
   const mutations = Object.keys(outcomes).map((name) => ({ key: Buffer.from(name), mutation: put }));
   const told: WriteOutcome[] = [];

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import type { Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
 
-import { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 import { startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 import { unmapIpv4 } from './socket-address.ts';
+import { startTestNode } from '../../../test/support/node/test-node.ts';
 
 /** Makes every connection look like that of an IPv4 client on a port that listens on IPv6 too. */
 function mapAddresses(context: TestContext, frontend: { accept: (socket: Socket) => unknown }): void {
@@ -42,7 +42,7 @@ test('a Redis client is listed and killed by its IPv4 address', async (context) 
 });
 
 test('MONITOR shows an HTTP client with its IPv4 address, whichever HTTP parser reads its request', async (context) => {
-  const node = new MemoryNode();
+  const node = await startTestNode(context);
   const redis = await startRedisHarness(context, { node });
   const http = await startHarness(context, { node, redis: redis.frontend.gateway });
   mapAddresses(context, http.frontend);

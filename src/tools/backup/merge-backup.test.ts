@@ -8,7 +8,6 @@ import {
   startStoredNode,
   temporaryFolder,
 } from '../../../test/support/frontends/stored-node.ts';
-import { quorumNotMet } from '../../../test/support/frontends/memory-node.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 import { buildBTreeRun } from '../../../test/support/pages/tree-run.ts';
 import { createRecord, type RecordFields } from '../../../test/support/storage/store-contract-records.ts';
@@ -33,6 +32,7 @@ import { KeySelection } from './key-selection.ts';
 import { mergeBackup } from './merge-backup.ts';
 import { RetryingClient } from '../retrying-client.ts';
 import { zeroCounts } from '../version-writer.ts';
+import { quorumNotMet } from '../../../test/support/node/intercepted-requests.ts';
 
 test('keys that the cluster refuses are named, and all others written [slow]', async (t) => {
   const folder = await temporaryFolder(t);
@@ -72,7 +72,7 @@ test('a key that the cluster cannot read is still overwritten [slow]', async (t)
   using client = new RetryingClient({ host: '127.0.0.1', port }, 0);
   const options = { folder: backup, manifest, client, task: new LongTask(), firstPartition: 0 };
   const { report, refused } = await mergeBackup({ ...options, overwrite: true });
-  assert.deepEqual([refused.lines, [...target.records.keys()]], [[], ['cart']]);
+  assert.deepEqual([refused.lines, await target.records.keys()], [[], ['cart']]);
   assert.match(
     report.format({ isDryRun: false }),
     /1 key replaced: "cart"\n {2}1 that the cluster could not read/,
@@ -103,7 +103,7 @@ test('a backup names its partitioner, and merges into a cluster with another one
     firstPartition: 0,
     overwrite: false,
   });
-  assert.deepEqual([...target.records.keys()].toSorted(), keys.toSorted());
+  assert.deepEqual(await target.records.keys(), keys.toSorted());
 });
 
 test('the newest version of each key on any node is written, hints included, and an interrupted merge resumes [slow]', async (t) => {
@@ -258,9 +258,9 @@ test('the keys of a key group are written one by one, and keys that migrated int
     scope: KeyScope.parse({ prefix: ['{shop}299'] }),
   });
   await mergeBackup({ ...options, selection });
-  assert.deepEqual([...target.records.keys()].sort(), ['{shop}1', '{shop}299']);
+  assert.deepEqual(await target.records.keys(), ['{shop}1', '{shop}299']);
   assert.deepEqual(selection.listUnmatched(), ['--key "{shop}deleted"']);
-  target.records.clear();
+  await target.records.reset();
   const { counts, refused } = await mergeBackup(options);
   assert.deepEqual([counts, refused.lines], [{ ...zeroCounts, written: names.length }, []]);
   for (const name of names.filter((each) => each !== '{shop}8')) {
@@ -299,7 +299,7 @@ test('a version that the cache of any node has evicted is not merged, since its 
     firstPartition: 0,
     overwrite: false,
   });
-  assert.deepEqual([...target.records.keys()].toSorted(), ['cache:later', 'kept']);
+  assert.deepEqual(await target.records.keys(), ['cache:later', 'kept']);
 });
 
 /** Merges a backup of three replicas, of which only `holderIds` have the key, and of which `syncedIds` have a floor above its version. */
@@ -394,7 +394,10 @@ test('a deleted value on an outdated disk is not merged although its key has a l
     firstPartition: 0,
     overwrite: true,
   });
-  const values = [...node.records].map(([key, { version }]) => [key, Buffer.from(version.value).toString()]);
+  const values = (await node.records.list()).map(({ key, version }) => [
+    Buffer.from(key).toString(),
+    Buffer.from(version.value).toString(),
+  ]);
   assert.deepEqual(values, [['cart/1', 'milk']]);
 });
 
@@ -423,7 +426,7 @@ test('a version that a round rewrote unchanged is merged with its write time, no
 
   const { port, node } = await startHarness(t);
   for (const key of ['value', 'absent', '{shop}1'])
-    node.records.set(key, createRecord({ key, value: 'new', wallMs: 2_000 }));
+    await node.records.set(createRecord({ key, value: 'new', wallMs: 2_000 }));
   using client = new RetryingClient({ host: '127.0.0.1', port });
   const { counts } = await mergeBackup({
     folder: backup,

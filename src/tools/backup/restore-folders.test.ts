@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 
-import { memoryMembers } from '../../../test/support/frontends/memory-members.ts';
 import {
+  createClusterRecord,
   backUpNodes,
   startStoredNode,
   temporaryFolder,
@@ -22,7 +22,7 @@ async function backUpWorker(
   fields: Partial<NodeBackup>,
 ): Promise<{ readonly options: RestoreOptions; readonly dataDirectory: string }> {
   const folder = await temporaryFolder(t);
-  const { record: plain } = memoryMembers(['n1', 'n1-2']);
+  const plain = createClusterRecord(['n1', 'n1-2']);
   const record = { ...plain, members: plain.members.map((member) => ({ ...member, node: id(1) })) };
   const source = await startStoredNode(t, { id: 'n1-2', folder, record });
   await source.store.merge(createRecord({ key: 'a', wallMs: 1_000 }));

@@ -38,12 +38,12 @@ for (const [step, method] of Object.entries({ read: 'HEAD', write: 'POST' })) {
       [undefined, written, 'exists', 'later'],
       [undefined, deleted, 'created', 'good'],
     ] as const) {
-      node.records.set('cart', listed ?? deleted);
+      await node.records.set(listed ?? deleted);
       using client = new RetryingClient({ host: '127.0.0.1', port });
       const send = client.send.bind(client);
-      client.send = (request, options) => {
-        if (request.method === method) node.records.set('cart', later);
-        return send(request, options);
+      client.send = async (request, options) => {
+        if (request.method === method) await node.records.set(later);
+        return await send(request, options);
       };
       const versions = listed === undefined ? [] : [listed.version.dot];
       assert.equal(await restoreIfUnchanged(client, content, { versions, isDryRun: false }), outcome);

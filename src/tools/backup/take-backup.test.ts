@@ -217,7 +217,9 @@ test('members that are restored together keep their cluster record, and can vote
     return await ClusterFile.open(new FileDisk({ root: dataDirectory }));
   };
   const { state } = await restored('all', record.members);
-  assert.deepEqual(state?.record, { ...record, members: [{ ...member, disk: '' }] });
+  // A restored cluster gets a new id.
+  const { id: _, ...kept } = record;
+  assert.deepEqual(state?.record, { ...kept, members: [{ ...member, disk: '' }] });
   assert.equal(state.vouched.size, founded.owners.length);
   assert.equal(state.vote, undefined);
   // A member that is restored alone learns the cluster record from the other members, and has no authority.

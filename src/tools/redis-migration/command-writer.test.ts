@@ -21,6 +21,7 @@ import { CommandWriter } from './command-writer.ts';
 import { DeferredExpiries } from './deferred-expiries.ts';
 import { readRedisFile } from './redis-file.ts';
 import { CommandSender } from './command-sender.ts';
+import type { Version } from '../../core/record/record.ts';
 
 const id = (ms: number): bigint => createStreamId(BigInt(ms), 1n);
 const stream = buildStream({
@@ -105,8 +106,12 @@ test('all types come back from the commands that make them, in their databases a
     onError: (name, reason) => assert.fail(`${name}: ${reason}`),
   });
   assert.ok(counts.written > 0);
+  const readVersion = async (key: string): Promise<Version | undefined> => {
+    const read = await harness.node.get({ key: Buffer.from(key) });
+    return read.kind === 'found' ? read.version : undefined;
+  };
   for (const [key, collection] of Object.entries(collections)) {
-    const version = harness.node.records.get(key)?.version;
+    const version = await readVersion(key);
     assert.ok(version !== undefined, key);
     const found = decodeCollection(version);
     assert.ok(found !== undefined, key);
@@ -114,7 +119,7 @@ test('all types come back from the commands that make them, in their databases a
     assert.equal(unseen(collectionToJson(found)), unseen(collectionToJson(collection)));
     assert.equal(version.expiresAtMs, expiresAtMs);
   }
-  assert.deepEqual([...(harness.node.records.get('string')?.version.value ?? [])], [0, 255, 10]);
+  assert.deepEqual([...((await readVersion('string'))?.value ?? [])], [0, 255, 10]);
 });
 
 test('a collection of several commands is one transaction, which ends after its expiry', () => {

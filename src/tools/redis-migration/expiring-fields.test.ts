@@ -7,7 +7,6 @@ import { runUnsliced } from '../../core/async/time-slicing.ts';
 import { startHarness } from '../../../test/support/frontends/test-harness.ts';
 import { parseReply } from '../../../test/support/redis/command-keys.ts';
 import { startRedisHarness } from '../../../test/support/redis/test-harness.ts';
-import type { MemoryNode } from '../../../test/support/frontends/memory-node.ts';
 import { encodeDump } from '../../redis/data-types/dump/dump-codec.ts';
 import { Hash } from '../../values/collections/hash.ts';
 import { exportKeys } from '../export-keys.ts';
@@ -21,9 +20,10 @@ import { CommandWriter } from './command-writer.ts';
 import { DeferredExpiries } from './deferred-expiries.ts';
 import { readRedisFile, isRedisFile } from './redis-file.ts';
 import { CommandSender } from './command-sender.ts';
+import type { TestNode } from '../../../test/support/node/test-node.ts';
 
 interface Store {
-  readonly node: MemoryNode;
+  readonly node: TestNode;
   readonly ask: (request: string) => Promise<unknown>;
   readonly json: (key: string) => Promise<unknown>;
   /** Returns the faults. */
@@ -34,7 +34,6 @@ interface Store {
 async function start(t: TestContext): Promise<Store> {
   const redis = await startRedisHarness(t);
   const { node } = redis;
-  node.treeThresholdBytes = 8_192;
   const { port } = await startHarness(t, { node });
   const address = { host: '127.0.0.1', port };
   const task = new LongTask();

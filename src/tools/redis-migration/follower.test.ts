@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { quorumNotMet } from '../../../test/support/frontends/memory-node.ts';
 import { until, type Harness } from '../../../test/support/frontends/test-harness.ts';
 import { FakePrimary } from '../../../test/support/redis/fake-primary.ts';
 import {
@@ -22,6 +21,7 @@ import { toClusterExpiry } from './load-snapshot.ts';
 import { NodeClients } from './node-clients.ts';
 import type { RedisServer } from './redis-client.ts';
 import { formatKey } from './store-keys.ts';
+import { quorumNotMet } from '../../../test/support/node/intercepted-requests.ts';
 
 test('the snapshot is copied first, then each change, and after a restart the missed changes [slow]', async (t) => {
   const [server, cluster] = await bothSides(t);
@@ -86,7 +86,7 @@ test('a server that restarts empty causes no deletes without --accept-loss [slow
   for (const key of ['a', 'b', 'c']) await server.write('SET', key, '1');
   const first = startFollower(t, server, cluster);
   await until(() => first.shown() !== '');
-  server.restart();
+  await server.restart();
   await server.write('SET', 'new', '1');
   await assert.rejects(first.result, /has 1 keys, but is missing 3 that exist in the cluster/);
   await assert.rejects(startFollower(t, server, cluster).result, /would delete 3 keys/);
@@ -104,7 +104,7 @@ test('a server that restarts empty overwrites no counter, even without --delete 
   for (const key of ['a', 'b', 'counter']) await server.write('SET', key, '1000');
   const first = startFollower(t, server, cluster, false);
   await until(() => first.shown() !== '');
-  server.restart();
+  await server.restart();
   await server.write('INCR', 'counter');
   await assert.rejects(first.result, unconfirmedLoss);
   await assert.rejects(
@@ -132,7 +132,7 @@ test('keys that disappear from the cluster are reported at the end, and copied b
 test('a server that was rolled back overwrites nothing newer in the cluster [slow]', async (t) => {
   const [server, cluster] = await bothSides(t);
   await server.write('SET', 'a', 'old');
-  server.save();
+  await server.save();
   await server.write('SET', 'a', 'new');
   const now = performance.now.bind(performance);
   const first = startFollower(t, server, cluster);
@@ -140,7 +140,7 @@ test('a server that was rolled back overwrites nothing newer in the cluster [slo
   await server.write('SET', 'a', 'newer');
   await until(() => valueIn(cluster, 'a') === 'newer');
   t.mock.method(performance, 'now', () => now() + 10_000);
-  server.restart();
+  await server.restart();
   const setBack = /was rolled back, .*the last \d+ bytes of changes/;
   await assert.rejects(first.result, setBack);
   await assert.rejects(startFollower(t, server, cluster).result, setBack);

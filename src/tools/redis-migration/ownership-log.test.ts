@@ -56,7 +56,7 @@ test('flushed changes survive restarts, failed writes and compactions, and obsol
     );
     if (round % 3 === 0) log = reloaded;
   }
-  const chunks = [...cluster.node.records.values()].filter(({ version }) => !version.tombstone);
+  const chunks = (await cluster.node.records.list()).filter(({ version }) => !version.tombstone);
   assert.ok(chunks.length < 20, `${chunks.length} chunks`);
 });
 

@@ -263,7 +263,7 @@ test('another server at the same address may replace none of the keys that the f
   server.resetReplicationId();
   await server.write('SET', 'celery', 'first');
   await syncOnce(startFollower(t, server, cluster));
-  server.restart();
+  await server.restart();
   await server.write('SET', 'celery', 'second');
   await assert.rejects(syncOnce(startFollower(t, server, cluster)), /another value.*\n {2}"celery"\n/);
   assert.equal(valueIn(cluster, 'celery'), 'first');

@@ -154,11 +154,13 @@ test('in a random file with SELECT in transactions, a key goes where Redis would
     for (const name of predictKeys(lines)) expected.add(name);
     await importLines(harness, lines);
     assert.deepEqual(
-      [...harness.node.records.keys()].filter((name) => !expected.has(name)),
+      (await harness.node.records.keys()).filter((name) => !expected.has(name) && name !== 'w'),
       [],
       lines.join('; '),
     );
   }
+  // A transaction leaves a tombstone in a missing key that it has watched.
+  assert.equal(await harness.call('EXISTS', 'w'), ':0\r\n');
   assert.ok(harness.node.records.size > expected.size / 2);
 });
 
@@ -199,7 +201,7 @@ test('a command that changes the connection is honoured, or refused by its line'
   ] as const) {
     const harness = await startRedisHarness(t);
     assert.match((await importLines(harness, split(lines))).join('\n'), error, lines);
-    assert.deepEqual([...harness.node.records.keys()].sort(), keys, lines);
+    assert.deepEqual(await harness.node.records.keys(), keys, lines);
   }
 });
 
@@ -212,11 +214,11 @@ test('a login in the file applies to every database and to a resumed import, and
     (await importLines(harness, lines, { from: 6 })).join(),
     /its WATCH failed or was interrupted/,
   );
-  assert.deepEqual([...harness.node.records.keys()], []);
+  assert.deepEqual(await harness.node.records.keys(), []);
   const errors = await importLines(harness, lines);
   assert.match(errors.join('\n'), /^Line 1: AUTH: .*WRONGPASS.*$/);
   assert.doesNotMatch(errors.join(), /hunter/);
-  assert.deepEqual([...harness.node.records.keys()], ['a', '@db1/b', '@db1/c']);
+  assert.deepEqual(await harness.node.records.keys(), ['@db1/b', '@db1/c', 'a']);
 });
 
 test('a large transaction is imported, unless the node refuses one of its commands [slow]', async (t) => {
@@ -226,10 +228,14 @@ test('a large transaction is imported, unless the node refuses one of its comman
   assert.match(errors.join(), /nothing was written: Line 13002: SET "big": VALUE_TOO_LARGE/);
   assert.equal(harness.node.records.size, 0);
   assert.deepEqual(await importLines(harness, ['MULTI', ...sets, 'EXEC']), []);
-  assert.equal(harness.node.records.size, sets.length);
-  const mset = `MSET ${sets.map((_, index) => `m${index} 1`).join(' ')}`;
+  assert.equal((await harness.node.records.keys()).length, sets.length);
+  // The command has as many keys as a transaction may have, and the transaction has one more.
+  const mset = `MSET ${sets
+    .slice(0, 12_500)
+    .map((_, index) => `m${index} 1`)
+    .join(' ')}`;
   assert.deepEqual(await importLines(harness, ['MULTI', 'INCR n', mset, 'INCR n', 'EXEC']), []);
-  assert.deepEqual(await call(await harness.connect(), 'MGET n m12999'), ['2', '1']);
+  assert.deepEqual(await call(await harness.connect(), 'MGET n m12499'), ['2', '1']);
 });
 
 test('an entry has the same number whether or not the node accepts earlier entries', async (t) => {
@@ -239,7 +245,7 @@ test('an entry has the same number whether or not the node accepts earlier entri
   for (const users of [anonymous, { ...anonymous, ada: { write: [''] } }]) {
     const harness = await startRedisHarness(t, { access: createAccess(users).access });
     assert.deepEqual(await importLines(harness, lines, { from: sets.length + 3 }), []);
-    assert.deepEqual([...harness.node.records.keys()], ['c']);
+    assert.deepEqual(await harness.node.records.keys(), ['c']);
   }
 });
 

@@ -92,7 +92,7 @@ test('commands that the store does not take are named with their key, and the ot
   assert.match(database ?? '', /^LPUSH "a": WRONGTYPE/);
   assert.match(unknown ?? '', /^NOSUCH "c": ERR unknown command/);
   assert.match(type ?? '', /^SET "b" in database 99: only databases 0 to 15 are supported/);
-  assert.deepEqual([...harness.node.records.keys()], ['a', 'd']);
+  assert.deepEqual(await harness.node.records.keys(), ['a', 'd']);
 });
 
 test('an import resumes after the commands that have run', async (t) => {
@@ -115,14 +115,13 @@ test('the complete commands of a truncated file run, but nothing of an incomplet
     assert.deepEqual([failure, counts.written, counts.refused, next], [undefined, 1, 1, undefined]);
     assert.deepEqual(errors, [`The end of the input: ${fault}`]);
   }
-  assert.deepEqual([...harness.node.records.keys()], ['a']);
+  assert.deepEqual(await harness.node.records.keys(), ['a']);
   await imported(harness, commands);
-  assert.deepEqual([...harness.node.records.keys()], ['a', 'b', 'c']);
+  assert.deepEqual(await harness.node.records.keys(), ['a', 'b', 'c']);
 });
 
 test('commands of newer servers run as far as the store supports their effects', async (t) => {
   const harness = await start(t);
-  harness.node.treeThresholdBytes = 8_192;
   const commands = [
     'XADD x IDMP p1 i1 5-0 a b',
     'XADD x IDMPAUTO p1 6-0 a c',
@@ -139,7 +138,6 @@ test('commands of newer servers run as far as the store supports their effects',
 
 test('what Redis 8.8 logs for trims, deletions of entries and conditions has the same effect here', async (t) => {
   const harness = await start(t);
-  harness.node.treeThresholdBytes = 8_192;
   const commands = file(
     ...['HSET account balance 1', 'HSETEX account KEEPTTL FIELDS 1 balance 2.5'],
     ...['SET k 5 IFDNE 0000000000000000', 'SET l IFDNE'],
@@ -225,7 +223,7 @@ test('a corrupt command aborts the import, after the preceding commands have run
   const harness = await start(t);
   const damaged = await imported(harness, Buffer.concat([file('SET a 1', 'SET b 2'), Buffer.from('*x\r\n')]));
   assert.match(damaged.failure?.message ?? '', /corrupt after byte 54: expected a command, got "\*x"/);
-  assert.deepEqual([...harness.node.records.keys()], ['a', 'b']);
+  assert.deepEqual(await harness.node.records.keys(), ['a', 'b']);
 });
 
 /** A snapshot with strings of one letter, and the types of others. */
@@ -245,7 +243,7 @@ test('an end mark or another snapshot may follow a snapshot, and anything else i
   assert.deepEqual(errors, [
     'The end of the input: 6 bytes after the snapshot were skipped because they are not commands',
   ]);
-  assert.deepEqual([...harness.node.records.keys()], ['a', 'b', 'c', 'd']);
+  assert.deepEqual(await harness.node.records.keys(), ['a', 'b', 'c', 'd']);
 });
 
 test('supported values are imported, however many values are unsupported', async (t) => {
@@ -257,7 +255,7 @@ test('supported values are imported, however many values are unsupported', async
   const { counts, failure } = await imported(harness, bytes);
   assert.deepEqual([counts.written, counts.refused, failure], [1, 51, undefined]);
   assert.match(errors.at(-1) ?? '', /"l" has value type 99, which comes from a newer server/);
-  assert.deepEqual([...harness.node.records.keys()], ['b']);
+  assert.deepEqual(await harness.node.records.keys(), ['b']);
 });
 
 test('the extensions of other servers are read, or reported with their cause', async (t) => {

@@ -1,4 +1,4 @@
-/** The client library on both frontends of one `MemoryNode`, with key groups and streams. A test can observe and lose its requests. */
+/** The client library on both frontends of one real node, with key groups. A test can observe and lose its requests. */
 
 import type { TestContext } from 'node:test';
 
@@ -9,7 +9,7 @@ import {
   type ConnectOptions,
 } from '../../../src/client/client.ts';
 import { startCommandHarness, type CommandHarness } from './command-harness.ts';
-import { MemoryNode } from './memory-node.ts';
+import type { TestNode } from '../node/test-node.ts';
 
 export interface ClientHarness extends CommandHarness {
   readonly db: Client;
@@ -17,12 +17,8 @@ export interface ClientHarness extends CommandHarness {
 
 export async function startClientHarness(
   test: TestContext,
-  {
-    node = new MemoryNode(),
-    ...config
-  }: Parameters<typeof startCommandHarness>[2] & { readonly node?: MemoryNode } = {},
+  { node, ...config }: Parameters<typeof startCommandHarness>[2] & { readonly node?: TestNode } = {},
 ): Promise<ClientHarness> {
-  node.treeThresholdBytes = 4_096;
   const harness = await startCommandHarness(test, node, { groups: ['{}'], ...config });
   return { ...harness, db: connect(harness.url, { routeToReplicas: false }) };
 }

@@ -5,8 +5,8 @@
 
 import type { ForwardOutcome, ForwardHandler } from '../../../src/node/requests/forwarded-requests.ts';
 import type { HomeApi, HomeRegionRequest } from '../../../src/node/regions/home-forwarder.ts';
-import type { MemoryNode } from './memory-node.ts';
 import { ClientPresence } from '../../../src/node/requests/admission/departed-clients.ts';
+import type { TestNode } from '../node/test-node.ts';
 
 export class RemoteHome {
   /** The requests forwarded to the home region, in order. */
@@ -18,19 +18,15 @@ export class RemoteHome {
   /** The next request is delayed until this resolves. */
   hold: Promise<void> | undefined;
   readonly #services = new Map<string, ForwardHandler>();
-  readonly #replicate: () => void;
+  readonly #replicate: () => Promise<void>;
 
   /**
    * `follower` forwards updates, and `home` executes them. Create this link before starting a frontend on either node. With each reply, all
    * records of `home` are copied to `follower`; nothing is replicated between replies.
    */
-  constructor(follower: MemoryNode, home: MemoryNode) {
-    this.#replicate = () => {
-      for (const [key, record] of home.records) follower.records.set(key, record);
-    };
-    const localApi: HomeApi = {
-      ...home.members.regions.home,
-      serve: (service, run) => this.#services.set(service, run),
+  constructor(follower: TestNode, home: TestNode) {
+    this.#replicate = async () => {
+      for (const record of await home.records.listWithLedgers()) await follower.store.merge(record);
     };
     const remoteApi: HomeApi = {
       hasRemoteHomes: true,
@@ -39,8 +35,8 @@ export class RemoteHome {
       serve: () => {},
       send: (_, request) => this.#send(request),
     };
-    Object.assign(home.members.regions, { home: localApi });
-    Object.assign(follower.members.regions, { home: remoteApi });
+    home.members.regions.home.serve = (service, run) => this.#services.set(service, run);
+    Object.defineProperty(follower.members.regions, 'home', { value: remoteApi });
   }
 
   async #send(request: HomeRegionRequest): Promise<ForwardOutcome> {
@@ -58,7 +54,7 @@ export class RemoteHome {
       client.onGone();
     });
     const content = await execute(request.content.slice(), client);
-    this.#replicate();
+    await this.#replicate();
     this.lastReply = content.slice();
     return { kind: 'answered', content };
   }

@@ -1,4 +1,4 @@
-/** HTTP frontends backed by real stores on disk, for the tests of backups. */
+/** HTTP frontends of nodes on the real disk, whose peers are down, for the tests of backups. */
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -13,12 +13,11 @@ import { BackupSnapshots } from '../../../src/platform/disk/backup-snapshots.ts'
 import type { Health } from '../../../src/node/operator/status-api.ts';
 import type { CoordinatedBackup } from '../../../src/node/replica/write-pause.ts';
 import type { Store } from '../../../src/storage/store.ts';
-import { openTestStore } from '../storage/log-store-harness.ts';
-import { memoryMembers } from './memory-members.ts';
-import { MemoryNode } from './memory-node.ts';
 import { startHarness } from './test-harness.ts';
-import type { ClusterRecord } from '../../../src/core/cluster/cluster-record.ts';
+import { createInitialRecord, type ClusterRecord } from '../../../src/core/cluster/cluster-record.ts';
 import type { PartitionerName } from '../../../src/core/ring/partitioner.ts';
+import { startTestNode } from '../node/test-node.ts';
+import type { NodeId } from '../../../src/core/config.ts';
 
 export interface StoredNode extends InspectedNode {
   readonly store: Store;
@@ -29,6 +28,15 @@ export async function temporaryFolder(test: TestContext): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'mini-dynamo-transfer-'));
   test.after(() => rm(folder, { recursive: true, force: true }));
   return folder;
+}
+
+/** The record of a new cluster with these members, 16 partitions and N = 3. */
+export function createClusterRecord(ids: readonly string[]): ClusterRecord {
+  const members = ids.map((id, index) => {
+    const address = `127.0.0.1:${9_001 + index}`;
+    return { id: id as NodeId, weight: 1, zone: '', address, clients: address };
+  });
+  return createInitialRecord(members, { partitions: 16, replicas: 3 });
 }
 
 /** Takes a backup of the nodes, and closes their stores. */
@@ -69,9 +77,15 @@ export async function startStoredNode(
     readonly operator?: Partial<CoordinatedBackup>;
   },
 ): Promise<StoredNode> {
-  const { id, folder, isRemote = false, segmentBytesMax = 4_000, partitioner } = options;
+  const {
+    id,
+    folder,
+    isRemote = false,
+    segmentBytesMax = 4_000,
+    partitioner,
+    members = ['n1', 'n2', 'n3'],
+  } = options;
   const dataDirectory = join(folder, `data of ${id}`);
-  const store = await openTestStore(new FileDisk({ root: dataDirectory }), { segmentBytesMax, partitioner });
   const storeCopies = new BackupSnapshots(dataDirectory);
   const backupSnapshots = {
     create: async (copyTo: (path: string) => Promise<void>) => {
@@ -82,31 +96,29 @@ export async function startStoredNode(
     remove: storeCopies.remove.bind(storeCopies),
     recordBackup: storeCopies.recordBackup.bind(storeCopies),
   };
-  const node = new MemoryNode();
-  Object.assign(
-    node,
-    { id, storage: () => store.status(), isFullyAuthoritative: options.isFetching !== true },
-    options.health && { currentHealth: options.health },
-    options.members && { members: memoryMembers(options.members) },
-  );
-  if (options.record !== undefined)
-    Object.assign(node, { members: { ...node.members, record: options.record } });
-  if (options.rebalance !== undefined) {
-    const status = { ...node.antiEntropy(), authorityGap: { cause: 'gained', partitions: 1 } };
-    Object.assign(node, { antiEntropy: () => status });
-  }
-  const backup: Store['backup'] = (...parameters) => {
-    const { record } = node.members;
-    const owners = record.owners.map((replicas) => replicas.toReversed());
-    if (options.rebalance === 'ends')
-      Object.assign(node, { members: { ...node.members, record: { ...record, owners } } });
-    return store.backup(...parameters);
-  };
-  Object.assign(node.operator, {
-    backup,
-    pauseWrites: () => Promise.resolve(() => true),
-    ...options.operator,
+  const node = await startTestNode(test, {
+    id: id as NodeId,
+    members: [...new Set([...members, id])].sort(),
+    partitioner,
+    disk: new FileDisk({ root: dataDirectory }),
+    store: { segmentBytesMax, tailBytes: 0 },
   });
+  let { record = node.members.record } = options;
+  Object.defineProperty(node.members, 'record', { get: () => record });
+  Object.defineProperty(node, 'isFullyAuthoritative', { value: options.isFetching !== true });
+  const { health, rebalance } = options;
+  if (health !== undefined) node.health = () => health;
+  if (rebalance !== undefined) {
+    const status = { ...node.antiEntropy(), authorityGap: { cause: 'gained', partitions: 1 } } as const;
+    node.antiEntropy = () => status;
+  }
+  const backUpNode = node.operator.backup.bind(node.operator);
+  const backup: Store['backup'] = (...parameters) => {
+    if (rebalance === 'ends')
+      record = { ...record, owners: record.owners.map((owners) => owners.toReversed()) };
+    return backUpNode(...parameters);
+  };
+  Object.assign(node.operator, { backup, ...options.operator });
   const { port } = await startHarness(test, { backupSnapshots, node });
-  return { name: id, address: { host: '127.0.0.1', port }, store, dataDirectory };
+  return { name: id, address: { host: '127.0.0.1', port }, store: node.store, dataDirectory };
 }

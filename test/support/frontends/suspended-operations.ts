@@ -1,7 +1,7 @@
 /** Suspends a node's reads and writes until the test completes them. */
 
 import type { ReadOutcome, WriteOutcome } from '../../../src/node/requests/api/request-outcomes.ts';
-import type { MemoryNode } from './memory-node.ts';
+import type { TestNode } from '../node/test-node.ts';
 
 interface SuspendedRequest<Outcome> {
   readonly key: string;
@@ -19,13 +19,13 @@ export function found(value: string | Uint8Array): ReadOutcome {
 }
 
 /** Suspends all further reads. The returned array collects them in the order in which they start. */
-export function suspendReads(node: MemoryNode): readonly SuspendedRequest<ReadOutcome>[] {
+export function suspendReads(node: TestNode): readonly SuspendedRequest<ReadOutcome>[] {
   const reads: SuspendedRequest<ReadOutcome>[] = [];
   node.read = suspendInto(reads, found);
   return reads;
 }
 
-export function suspendWrites(node: MemoryNode): readonly SuspendedRequest<WriteOutcome>[] {
+export function suspendWrites(node: TestNode): readonly SuspendedRequest<WriteOutcome>[] {
   const writes: SuspendedRequest<WriteOutcome>[] = [];
   node.write = suspendInto(writes, () => stored);
   return writes;

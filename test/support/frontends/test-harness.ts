@@ -14,9 +14,8 @@ import {
   type HttpFrontend,
   type HttpFrontendConfig,
 } from '../../../src/http/http-server.ts';
-import type { SiblingPrefix } from '../../../src/core/siblings/sibling-keys.ts';
-import { withGroups } from './grouped-node.ts';
-import { MemoryNode } from './memory-node.ts';
+import { startTestCluster, startTestNode, type TestNode, type TestNodeOptions } from '../node/test-node.ts';
+import { afterTest } from '../after-test.ts';
 
 export interface Reply {
   readonly status: number;
@@ -26,7 +25,7 @@ export interface Reply {
 }
 
 export interface Harness {
-  readonly node: MemoryNode;
+  readonly node: TestNode;
   readonly frontend: HttpFrontend;
   readonly port: number;
   /** The accepted connections, in the order in which their first bytes arrived. */
@@ -49,30 +48,26 @@ export interface RequestOptions {
   readonly body?: string | Uint8Array;
 }
 
-export interface SiblingOptions {
-  /** The prefixes of keys that store concurrent versions (siblings); none by default. */
-  readonly siblings?: readonly SiblingPrefix[];
+/** A running node, or else the settings of a new one. */
+export interface NodeChoice extends Pick<TestNodeOptions, 'siblings' | 'groups'> {
+  readonly node?: TestNode;
 }
 
 const asterisk = 0x2a;
 
-/** Starts a frontend on a `MemoryNode`. */
+/** Starts a frontend on a real node. */
 export async function startHarness(
   test: TestContext,
-  {
-    siblings,
-    groups,
-    node = new MemoryNode(siblings),
-    ...config
-  }: Partial<HttpFrontendConfig> &
-    SiblingOptions & { readonly groups?: readonly string[]; readonly node?: MemoryNode } = {},
+  { siblings = [], groups = [], node: givenNode, ...config }: Partial<HttpFrontendConfig> & NodeChoice = {},
 ): Promise<Harness> {
+  const { valueBytesMax = 1 << 20 } = config;
+  const node = givenNode ?? (await startTestNode(test, { siblings, groups, valueBytesMax }));
   const counts = new Map<string, number>();
   const logged: string[] = [];
   const sockets: Socket[] = [];
   const frontend = createHttpFrontend({
-    node: groups === undefined ? node : withGroups(node, groups),
-    config: { valueBytesMax: 1 << 20, ...config, limits: { lingerMs: 100, ...config.limits } },
+    node,
+    config: { valueBytesMax, ...config, limits: { lingerMs: 100, ...config.limits } },
     observer: {
       log: (level, event, message) => void logged.push(`${level} ${event} ${message}`),
       count: (name, by = 1) => counts.set(name, (counts.get(name) ?? 0) + by),
@@ -117,7 +112,7 @@ export async function startHarness(
     listener.close();
     await frontend.stop();
   }
-  test.after(async () => {
+  afterTest(test, async () => {
     for (const client of clients) client.close();
     await stop();
   });
@@ -126,6 +121,15 @@ export async function startHarness(
     ...{ connect: connectClient, request, stop },
   };
   return harness;
+}
+
+/** Starts a frontend on `n1` of a cluster of three. */
+export async function startClusterHarness(
+  test: TestContext,
+  config: Partial<HttpFrontendConfig> = {},
+): Promise<Harness> {
+  const [node] = await startTestCluster(test);
+  return await startHarness(test, { ...config, node });
 }
 
 /** The bytes of a request, with `Host` and `Content-Length` added. */

@@ -15,9 +15,11 @@ import type { DumpReader } from '../../../src/redis/data-types/dump/compact-enco
 import { IncrementalReader } from '../../../src/tools/redis-migration/incremental-reader.ts';
 import { encodeCommand, readCommand, readReply } from '../../../src/tools/redis-migration/resp.ts';
 import { multibulk, startRedisHarness, type RedisHarness } from './test-harness.ts';
+import type { StoredRecord } from '../../../src/core/record/record.ts';
+import { afterTest } from '../after-test.ts';
 
 interface Saved {
-  readonly records: RedisHarness['node']['records'];
+  readonly records: readonly StoredRecord[];
   readonly id: string;
   readonly offset: number;
 }
@@ -33,7 +35,7 @@ export class FakePrimary {
   #backlogStart = 0;
   #id = randomId();
   #runId = randomId();
-  #saved: Saved = { records: new Map(), id: '', offset: -2 };
+  #saved: Saved = { records: [], id: '', offset: -2 };
   /** The saved state loaded at the last restart. `INFO` reports it as `master_replid2` and `second_repl_offset`. */
   #loaded = this.#saved;
   readonly #sockets = new Set<Socket>();
@@ -60,7 +62,7 @@ export class FakePrimary {
     listener.listen(0, '127.0.0.1');
     await once(listener, 'listening');
     const server = new FakePrimary(listener, harness);
-    t.after(() => server.stop());
+    afterTest(t, () => server.stop());
     return server;
   }
 
@@ -105,19 +107,17 @@ export class FakePrimary {
   }
 
   /** Simulates saving to disk: records all keys and the replication offset. The replication id is saved only if replicas are connected. */
-  save(): void {
+  async save(): Promise<void> {
     this.#saved = {
-      records: new Map(this.#harness.node.records),
+      records: await this.#harness.node.records.list(),
       id: this.#replicas.size === 0 ? '' : this.#id,
       offset: this.#history.length,
     };
   }
 
   /** Simulates a restart: restores the keys from the last `save` and closes all connections. */
-  restart(): void {
-    const { records } = this.#harness.node;
-    records.clear();
-    for (const [key, record] of this.#saved.records) records.set(key, record);
+  async restart(): Promise<void> {
+    await this.#harness.node.records.reset(this.#saved.records);
     [this.#loaded, this.#id, this.#runId] = [this.#saved, randomId(), randomId()];
     for (const socket of this.#sockets) socket.destroy();
   }
@@ -147,7 +147,7 @@ export class FakePrimary {
       const [name, first, second] = texts;
       const reply = await this.intercept?.(texts);
       if (reply !== undefined) socket.write(`${reply}\r\n`);
-      else if (name === 'INFO') socket.write(this.#info());
+      else if (name === 'INFO') socket.write(await this.#info());
       else if (name === 'PSYNC') await this.#sync(socket, String(first), Number(second));
       else if (name !== 'REPLCONF') {
         upstream.write(encodeCommand(args));
@@ -156,8 +156,8 @@ export class FakePrimary {
     }
   }
 
-  #info(): Buffer {
-    const keys = [...this.#harness.node.records.values()].filter(({ version }) => !version.tombstone);
+  async #info(): Promise<Buffer> {
+    const keys = (await this.#harness.node.records.list()).filter(({ version }) => !version.tombstone);
     const lines = [
       'redis_version:7.0.0',
       `run_id:${this.#runId}`,
@@ -200,7 +200,7 @@ export class FakePrimary {
     parts.push(libraries.subarray(0, -10), Buffer.of(0xfe, 0));
     if (this.isFutureVersion)
       parts.push(Buffer.of(0x60), encodeLength(5), Buffer.from('later'), Buffer.of(1, 2, 3));
-    for (const key of this.#harness.node.records.keys()) {
+    for (const key of await this.#harness.node.records.keys()) {
       // Redis does not keep its function libraries in a key.
       if (key === '@db0/functions') continue;
       const dump = await this.#dump('DUMP', key);

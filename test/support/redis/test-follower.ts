@@ -12,6 +12,7 @@ import { NodeClients } from '../../../src/tools/redis-migration/node-clients.ts'
 import { startHarness, until, type Harness } from '../frontends/test-harness.ts';
 import { FakePrimary } from './fake-primary.ts';
 import { startRedisHarness } from './test-harness.ts';
+import { afterTest } from '../after-test.ts';
 
 export interface FollowerHandle {
   /** The progress that the follower shows. */
@@ -42,7 +43,7 @@ export function startFollower(
   });
   // A test may have failed before it waits for it.
   result.catch(() => undefined);
-  t.after(() => void (task.isInterrupted = true));
+  afterTest(t, () => void (task.isInterrupted = true));
   return {
     shown: () => shown,
     result,

@@ -12,18 +12,18 @@ import type { TestContext } from 'node:test';
 import { replyEnd } from '../../../src/sim/clients/reply-framing.ts';
 import { encodeCommand } from '../../../src/tools/redis-migration/resp.ts';
 import { parseReply, splitArgs } from './command-keys.ts';
-import { withGroups } from '../frontends/grouped-node.ts';
-import { MemoryNode } from '../frontends/memory-node.ts';
-import type { SiblingOptions } from '../frontends/test-harness.ts';
+import type { NodeChoice } from '../frontends/test-harness.ts';
 import { SimRandom } from '../../../src/sim/kernel/sim-random.ts';
 import {
   createRedisFrontend,
   type RedisFrontend,
   type RedisFrontendConfig,
 } from '../../../src/redis/server/redis-server.ts';
+import { startTestNode, type TestNode } from '../node/test-node.ts';
+import { afterTest } from '../after-test.ts';
 
 export interface RedisHarness {
-  readonly node: MemoryNode;
+  readonly node: TestNode;
   readonly port: number;
   readonly frontend: RedisFrontend;
   /** The counters that the frontend has reported, by name. */
@@ -37,23 +37,19 @@ export interface RedisHarness {
   call(...args: readonly (string | Uint8Array)[]): Promise<string>;
 }
 
-/** Starts a frontend on a `MemoryNode`. */
+/** Starts a frontend on a real node. */
 export async function startRedisHarness(
   test: TestContext,
-  {
-    siblings,
-    groups,
-    node = new MemoryNode(siblings),
-    ...config
-  }: Partial<RedisFrontendConfig> &
-    SiblingOptions & { readonly groups?: readonly string[]; readonly node?: MemoryNode } = {},
+  { siblings = [], groups = [], node: givenNode, ...config }: Partial<RedisFrontendConfig> & NodeChoice = {},
 ): Promise<RedisHarness> {
+  const { valueBytesMax = 1 << 20 } = config;
+  const node = givenNode ?? (await startTestNode(test, { siblings, groups, valueBytesMax }));
   const counts = new Map<string, number>();
   const logged: string[] = [];
   const frontend = createRedisFrontend({
-    node: groups === undefined ? node : withGroups(node, groups),
+    node,
     config: {
-      valueBytesMax: 1 << 20,
+      valueBytesMax,
       version: '1.2.3',
       members: [1, 2, 3].map((index) => ({ ids: [`n${index}`], host: '127.0.0.1', port: 9_000 + index })),
       ...config,
@@ -65,10 +61,8 @@ export async function startRedisHarness(
     },
     random: new SimRandom(1),
   });
-  // The frontend reads and watches its settings at startup. Clear those reads and watchers, so that tests count only client activity.
+  // The frontend reads its settings at startup.
   await yieldToEventLoop();
-  node.watchers.clear();
-  node.gets.length = 0;
   const sockets: Socket[] = [];
   const listener = createServer({ allowHalfOpen: true }, (socket) => {
     sockets.push(socket);
@@ -91,7 +85,7 @@ export async function startRedisHarness(
     client.close();
     return reply;
   }
-  test.after(async () => {
+  afterTest(test, async () => {
     for (const client of clients) client.close();
     listener.close();
     await frontend.stop();
@@ -192,10 +186,10 @@ export async function disconnectBeforeServed(
   act: () => Promise<unknown>,
 ): Promise<void> {
   const disconnected = new Promise((resolve) => sockets.at(-1)?.once('end', resolve));
-  const change = node.changeRecords.bind(node);
+  const change = node.updateKeys.bind(node);
   const restored = Promise.withResolvers<void>();
   let changes = 0;
-  node.changeRecords = async (request) => {
+  node.updateKeys = async (request) => {
     const outcome = await change(request);
     if (++changes === 3) restored.resolve();
     if (changes === 2) {
@@ -206,5 +200,5 @@ export async function disconnectBeforeServed(
   };
   await act();
   await restored.promise;
-  node.changeRecords = change;
+  node.updateKeys = change;
 }

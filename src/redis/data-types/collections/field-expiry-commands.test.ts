@@ -172,7 +172,7 @@ test('dumps of Redis and Valkey keep the expiries of their fields, and so does a
 
 test('WAITAOF is refused where writes are acknowledged before their fsync', async (context) => {
   const harness = await startRedisHarness(context);
-  harness.node.syncsBeforeAck = false;
+  Object.defineProperty(harness.node, 'syncsBeforeAck', { value: false });
   assert.match(
     await harness.call('WAITAOF', '1', '0', '0'),
     /^-ERR WAITAOF cannot be used unless "durability"/,

@@ -9,9 +9,8 @@ const items = Array.from({ length: 3_000 }, (_, index) => `item ${index}`);
 
 test('a large list is not a string, keeps its expiry, and serves blocked clients', async (t) => {
   const { node, call } = await startRedisHarness(t);
-  node.treeThresholdBytes = 8_192;
   assert.equal(await call('RPUSH', 'list', ...items), ':3000\r\n');
-  assert.ok([...node.records.values()].some(({ isTree }) => isTree));
+  assert.ok((await node.records.list()).some(({ isTree }) => isTree));
   assert.match(await call('GET', 'list'), /^-WRONGTYPE /);
   assert.match(await call('APPEND', 'list', 'a'), /^-WRONGTYPE /);
   assert.match(await call('HGET', 'list', 'a'), /^-WRONGTYPE /);
@@ -33,8 +32,7 @@ test('a large list is not a string, keeps its expiry, and serves blocked clients
 });
 
 test('a large collection that is emptied or replaced leaves nothing behind', async (t) => {
-  const { node, call } = await startRedisHarness(t);
-  node.treeThresholdBytes = 8_192;
+  const { call } = await startRedisHarness(t);
   await call('SADD', 'set', ...items);
   assert.equal(await call('SREM', 'set', ...items), ':3000\r\n');
   assert.equal(await call('EXISTS', 'set'), ':0\r\n');

@@ -47,7 +47,6 @@ test('long members are removed with pauses, though they are few', () => {
 
 test('every command removes over 50,000 members: alone, in a transaction, in a script and in a key group [slow]', async (context) => {
   const harness = await startRedisHarness(context, { groups: ['{}'] });
-  harness.node.treeThresholdBytes = 8_192;
   const client = await harness.connect();
   await call(
     client,

@@ -1,7 +1,6 @@
 /** Clients that block on a stream at one node. `groups-across-nodes.test.ts` covers several nodes under faults. */
 
 import assert from 'node:assert/strict';
-import { quorumNotMet } from '../../../../test/support/frontends/memory-node.ts';
 import { test, type TestContext } from 'node:test';
 import { createAccess } from '../../../../test/support/access/known-users.ts';
 import { splitArgs } from '../../../../test/support/redis/command-keys.ts';
@@ -14,6 +13,7 @@ import {
   type RawRedisClient,
   type RedisHarness,
 } from '../../../../test/support/redis/test-harness.ts';
+import { quorumNotMet } from '../../../../test/support/node/intercepted-requests.ts';
 
 async function start(
   context: TestContext,
@@ -219,8 +219,8 @@ test('XREADGROUP reports the unknown outcome of a later stream, and leaves out a
     await call(client, `XGROUP CREATE ${key} g 0 MKSTREAM`);
     await call(client, `XADD ${key} 1-0 job 1`);
   }
-  const change = node.changeRecords.bind(node);
-  node.changeRecords = async (request) => {
+  const change = node.updateKeys.bind(node);
+  node.updateKeys = async (request) => {
     const name = Buffer.from(request.key).toString();
     if (name === 'refused') return { kind: 'refused', code: 'QUORUM_NOT_MET', message: 'too few replicas' };
     const outcome = await change(request);

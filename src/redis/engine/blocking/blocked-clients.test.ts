@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { quorumNotMet } from '../../../../test/support/frontends/memory-node.ts';
 import {
   call,
   disconnectBeforeServed,
@@ -14,6 +13,9 @@ import {
 } from '../../../../test/support/redis/test-harness.ts';
 import { splitArgs } from '../../../../test/support/redis/command-keys.ts';
 import { createAccess } from '../../../../test/support/access/known-users.ts';
+import { quorumNotMet } from '../../../../test/support/node/intercepted-requests.ts';
+import { withReadCallback, type ReadRequest } from '../../../node/requests/api/client-request.ts';
+import { keyView } from '../../../core/record/key-bytes.ts';
 
 /** Connects clients that each send one command, in order, and resolves once all of them are blocked. */
 async function waitingFor(harness: RedisHarness, ...requests: readonly string[]): Promise<RawRedisClient[]> {
@@ -227,13 +229,14 @@ test('a blocked move gets an error if its destination has the wrong type, and th
 /** Runs one of `requests` after each of the next quorum reads of `key`, before the reader learns the result. */
 function runAfterReads(harness: RedisHarness, key: string, requests: string[]): void {
   const { node } = harness;
-  const get = node.get.bind(node);
-  node.get = async (request) => {
-    const outcome = await get(request);
-    const write = Buffer.from(request.key).toString() === key ? requests.shift() : undefined;
-    if (write !== undefined) await call(await harness.connect(), write);
-    return outcome;
-  };
+  const get = node.requests.get.bind(node.requests);
+  const delay = (read: ReadRequest): ReadRequest =>
+    withReadCallback(read, (outcome) => {
+      const write = Buffer.from(keyView(read)).toString() === key ? requests.shift() : undefined;
+      if (write === undefined) read.onOutcome(outcome);
+      else void harness.call(...write.split(' ')).then(() => read.onOutcome(outcome));
+    });
+  node.requests.get = (reads) => get(reads.map(delay));
 }
 
 test('a client is served from its later key if the element of its earlier key is taken by another client', async (context) => {

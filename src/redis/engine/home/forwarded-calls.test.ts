@@ -6,7 +6,6 @@ import { test, type TestContext } from 'node:test';
 import { createAccess } from '../../../../test/support/access/known-users.ts';
 import { RemoteHome } from '../../../../test/support/frontends/remote-home.ts';
 import { encodeForwarded, decodeForwarded } from '../../../serving/forwarding/forwarded-message.ts';
-import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import { until } from '../../../../test/support/frontends/test-harness.ts';
 import { splitArgs } from '../../../../test/support/redis/command-keys.ts';
 import {
@@ -17,6 +16,7 @@ import {
   type RedisHarness,
 } from '../../../../test/support/redis/test-harness.ts';
 import type { ResponseHeader } from './forwarded-call-format.ts';
+import { startTestNode } from '../../../../test/support/node/test-node.ts';
 
 interface Regions {
   readonly us: RedisHarness;
@@ -27,7 +27,7 @@ interface Regions {
 type Config = Parameters<typeof startRedisHarness>[1];
 
 async function startRegions(t: TestContext, ofUs: Config = {}, ofEu: Config = {}): Promise<Regions> {
-  const [follower, home] = [new MemoryNode(), new MemoryNode()];
+  const [follower, home] = [await startTestNode(t), await startTestNode(t)];
   const mode = new RemoteHome(follower, home);
   return {
     us: await startRedisHarness(t, { ...ofUs, node: follower }),
@@ -146,10 +146,9 @@ test('a client blocks on a key in its home region, and pops nothing once it has 
 });
 
 test('blocking commands over HTTP go to the home region, and return at once as they do locally', async (t) => {
-  const { us, eu } = await startRegions(t, { groups: ['{}'] }, { groups: ['{}'] });
+  const { us } = await startRegions(t, { groups: ['{}'] }, { groups: ['{}'] });
   const alone = await startRedisHarness(t, { groups: ['{}'] });
   // Streams need a cluster that stores trees.
-  for (const { node } of [us, eu, alone]) node.treeThresholdBytes = 4_096;
   const blocking = [
     'BLPOP none {a}list 0',
     'BRPOP {a}list 0',
@@ -230,7 +229,7 @@ test('the home region enforces the permissions that the region of the user sends
     replies.map((reply) => String(reply).split(' ')[0]),
     ['OK', '-NOPERM', 'OK', '-NOPERM'],
   );
-  assert.deepEqual([...eu.node.records.keys()].toSorted(), ['shop:a', 'shop:b']);
+  assert.deepEqual(await eu.node.records.keys(), ['shop:a', 'shop:b']);
 });
 
 test('keys with different home regions cannot be updated in one request', async (t) => {

@@ -205,13 +205,13 @@ test('a transaction publishes nothing if its only script, which declares no key,
   }));
 
 test('a pop whose reply is too large removes nothing, and the others of its batch commit once [slow]', async (context) => {
-  const { node, call, connect } = await startRedisHarness(context);
-  node.treeThresholdBytes = 4_096;
+  const { call, connect } = await startRedisHarness(context);
   // The elements are within the limit, but their encoded reply is not.
   const count = 1_024;
   const element = Buffer.alloc(clientLimits.clientOutputBytesMax / count - 8);
-  const half = Array.from({ length: count / 2 }, () => element);
-  for (const elements of [half, half]) await call('RPUSH', 'list', ...elements);
+  const part = Array.from({ length: 16 }, () => element);
+  for (let length = 16; length <= count; length += 16)
+    assert.equal(await call('RPUSH', 'list', ...part), `:${length}\r\n`);
   const client = await connect();
   const send = (...requests: readonly string[]): Promise<string[]> => {
     client.send(Buffer.concat(requests.map((request) => multibulk(...request.split(' ')))));

@@ -23,9 +23,9 @@ async function runConcurrently(
     await call(client, `AUTH ${user} ${user}-token`);
     return client;
   };
-  const [held, change] = [Promise.withResolvers<void>(), node.changeRecords.bind(node)];
+  const [held, change] = [Promise.withResolvers<void>(), node.updateKeys.bind(node)];
   let updates = 0;
-  node.changeRecords = async (request) => {
+  node.updateKeys = async (request) => {
     updates++;
     await held.promise;
     return await change(request);

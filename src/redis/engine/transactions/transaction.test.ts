@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clientLimits } from '../../../serving/client-limits.ts';
-import { quorumNotMet } from '../../../../test/support/frontends/memory-node.ts';
 import { mockFastCpuTime } from '../../../../test/support/redis/cpu-time.ts';
 import {
   call,
@@ -10,6 +9,8 @@ import {
   startRedisHarness,
   type RedisHarness,
 } from '../../../../test/support/redis/test-harness.ts';
+import { quorumNotMet } from '../../../../test/support/node/intercepted-requests.ts';
+import { startTestNode } from '../../../../test/support/node/test-node.ts';
 
 /** Sends calls between `MULTI` and `EXEC`; returns the reply to `EXEC`. */
 async function transact(harness: RedisHarness, ...calls: readonly string[]): Promise<string> {
@@ -73,7 +74,7 @@ test('a transaction whose replies are too large, or that takes too long, changes
 
   const startMs = node.wallMs;
   let reads = 0;
-  Object.defineProperty(node, 'wallMs', { get: () => startMs + reads++ });
+  node.wallNow = () => startMs + reads++;
   mockFastCpuTime(context);
   const increments = Array.from({ length: 400 }, () => 'INCR n');
   assert.match(await transact(harness, ...increments), /^-ERR .* may take 30 s of CPU time/);
@@ -86,11 +87,11 @@ test('other clients are answered while a long transaction runs', async (context)
   const { node } = harness;
   const startMs = node.wallMs;
   let reads = 0;
-  Object.defineProperty(node, 'wallMs', { get: () => startMs + reads++ });
+  node.wallNow = () => startMs + reads++;
   const answered: string[] = [];
   const other = await harness.connect();
-  const change = node.changeRecords.bind(node);
-  node.changeRecords = (request) => {
+  const change = node.updateKeys.bind(node);
+  node.updateKeys = (request) => {
     void call(other, 'PING').then((reply) => answered.push(String(reply)));
     return change(request);
   };
@@ -101,8 +102,8 @@ test('other clients are answered while a long transaction runs', async (context)
 });
 
 test('a batch stops reading once its replies are too large, but still writes', async (context) => {
-  const harness = await startRedisHarness(context, { transactions: 'batch' });
-  const { node } = harness;
+  const node = await startTestNode(context, { valueBytesMax: clientLimits.clientOutputBytesMax });
+  const harness = await startRedisHarness(context, { node, transactions: 'batch' });
   await node.put({ key: Buffer.from('a'), value: Buffer.alloc(clientLimits.clientOutputBytesMax / 2 + 1) });
   const calls = ['GET a', 'GET a', 'GET a', 'SET c 1'].map((call) =>
     call.split(' ').map((arg) => Buffer.from(arg)),
@@ -168,7 +169,6 @@ test('a subcommand that is unknown, or has a wrong number of arguments, aborts i
 
 test('XREADGROUP consumes nothing from one stream if it fails on another', async (context) => {
   const harness = await startRedisHarness(context);
-  harness.node.treeThresholdBytes = 8_192;
   await transact(
     harness,
     'XADD s 1-1 a 1',

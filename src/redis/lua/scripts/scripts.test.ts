@@ -127,8 +127,8 @@ test('the Lua VM is created before consensus starts [slow]', async (context) => 
   // All scripts of a process share one VM, which is discarded once its memory has grown.
   assert.equal(await call('EVAL', "return #('x'):rep(2 ^ 24)", '0'), `:${2 ** 24}\r\n`);
   const prepare = context.mock.method(ScriptRunner.prototype, 'warmUp');
-  const change = node.changeRecords.bind(node);
-  node.changeRecords = async (request) => {
+  const change = node.updateKeys.bind(node);
+  node.updateKeys = async (request) => {
     assert.ok(prepare.mock.callCount() > 0, 'the owners wait for the machine');
     return await change(request);
   };
@@ -172,7 +172,7 @@ test('each request has its own random numbers, which stay the same when its Paxo
   const replyAt = (nowMs: number): Reply => {
     const run = change?.decide(() => undefined, exactTime(nowMs), someDot);
     assert.ok(run !== undefined && run !== 'unfinished');
-    return (run.result as { result: { value: Reply } }).result.value;
+    return (run.result as { value: Reply }).value;
   };
   assert.equal(replyAt(0).kind, 'bulk');
   assert.deepEqual(replyAt(1), replyAt(0));
@@ -293,9 +293,9 @@ test('a script updates keys atomically, including keys that it did not declare',
 test('pipelined scripts on one key group are batched in order, and a stopped script changes nothing [slow]', async (context) => {
   const harness = await startRedisHarness(context, { groups: ['{}'] });
   const { node } = harness;
-  const change = node.changeRecords.bind(node);
+  const change = node.updateKeys.bind(node);
   let changes = 0;
-  node.changeRecords = async (request) => {
+  node.updateKeys = async (request) => {
     changes++;
     await yieldToEventLoop();
     return await change(request);

@@ -1,6 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+import { type RedisHarness, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
+
+/** An `MSET` would also store a ledger, which would show in the estimates. */
+async function putKeys({ node }: RedisHarness, length: number): Promise<void> {
+  const value = Buffer.from('x');
+  await Promise.all(
+    Array.from({ length }, (_, number) => node.put({ key: Buffer.from(`key${number}`), value })),
+  );
+}
 
 test('a bare INFO lists no keys, and reads a sample of the same size for any number of keys', async (context) => {
   const harness = await startRedisHarness(context, { groups: ['{}'] });
@@ -17,8 +25,8 @@ test('a bare INFO lists no keys, and reads a sample of the same size for any num
     await harness.call('INFO'),
     /db0:keys=4,expires=1,avg_ttl=5000\r\ndb2:keys=1,expires=0,avg_ttl=0\r\n/,
   );
-  node.records.clear();
-  await harness.call('MSET', ...Array.from({ length: 2_000 }, (_, number) => [`key${number}`, 'x']).flat());
+  await node.records.reset();
+  await putKeys(harness, 2_000);
   sampled = 0;
   for (const sections of [[], ['all'], ['default'], ['everything']])
     assert.match(await harness.call('INFO', ...sections), /db0:keys=2000,expires=0,/);
@@ -31,7 +39,7 @@ test('INFO counts the keys of the whole cluster from the share that one node own
   const [own] = ring.partitionsPerNode;
   assert.ok(own !== undefined);
   const partitionsPerNode = Array.from({ length: 9 }, () => own);
-  harness.node.ring = () => ({ ...ring, partitionsPerNode });
-  await harness.call('MSET', ...Array.from({ length: 100 }, (_, number) => [`key${number}`, 'x']).flat());
+  harness.node.ring = () => ({ ...ring, quorum: { n: 3, r: 2, w: 2 }, partitionsPerNode });
+  await putKeys(harness, 100);
   assert.match(await harness.call('INFO'), /db0:keys=300,.*keys_on_this_node:100\r\n/s);
 });

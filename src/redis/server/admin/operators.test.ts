@@ -48,8 +48,8 @@ test('slow commands are logged with their arguments, and time spent blocked on a
   // On a busy machine any command may be slow, but a blocking wait never counts.
   assert.doesNotMatch(JSON.stringify(await call(client, 'SLOWLOG GET')), /BLPOP/);
   const { node } = harness;
-  const change = node.changeRecords.bind(node);
-  node.changeRecords = async (request) => {
+  const change = node.updateKeys.bind(node);
+  node.updateKeys = async (request) => {
     await new Promise((resolve) => setTimeout(resolve, 40));
     return await change(request);
   };

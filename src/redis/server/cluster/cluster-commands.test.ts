@@ -41,6 +41,6 @@ test('an IP address is reported unchanged, even to a client that arrives through
 
 test('a node without a quorum reports state ok, so that clients send commands and get errors', async (context) => {
   const harness = await startRedisHarness(context, { members, isClusterModeDefault });
-  harness.node.currentReadiness = { ready: false, read: false, write: false, message: 'down: n2' };
+  harness.node.readiness = () => ({ ready: false, read: false, write: false, message: 'down: n2' });
   assert.match(await harness.call('CLUSTER', 'INFO'), /cluster_state:ok\r\n/);
 });

@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { createAccess, createUsers } from '../../../../test/support/access/known-users.ts';
-import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import { suspendReads, suspendWrites } from '../../../../test/support/frontends/suspended-operations.ts';
 import { until } from '../../../../test/support/frontends/test-harness.ts';
 import {
@@ -14,6 +13,7 @@ import {
   type RedisHarness,
 } from '../../../../test/support/redis/test-harness.ts';
 import type { MasterListener, StepDownCause } from '../../../node/master/master-tracker.ts';
+import { startTestNode } from '../../../../test/support/node/test-node.ts';
 
 const neverMs = 3_600_000;
 
@@ -32,7 +32,7 @@ async function start(
   drainMs: number,
   options: Parameters<typeof startRedisHarness>[1] = {},
 ): Promise<DrainHarness> {
-  const node = new MemoryNode();
+  const node = await startTestNode(context);
   const listeners: MasterListener[] = [];
   node.master.follow = (listener) => void listeners.push(listener);
   const harness = await startRedisHarness(context, {

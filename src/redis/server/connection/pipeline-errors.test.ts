@@ -4,8 +4,8 @@ import { multibulk, startRedisHarness } from '../../../../test/support/redis/tes
 
 test('TRYAGAIN becomes BUSY exactly where resending the pipeline would repeat other writes', async (context) => {
   const { node, connect } = await startRedisHarness(context);
-  const change = node.changeRecords.bind(node);
-  node.changeRecords = async (request) =>
+  const change = node.updateKeys.bind(node);
+  node.updateKeys = async (request) =>
     [request.key, ...(request.keys ?? [])].some((key) => Buffer.from(key).toString() === 'down')
       ? { kind: 'refused', code: 'QUORUM_NOT_MET', message: 'no quorum' }
       : await change(request);

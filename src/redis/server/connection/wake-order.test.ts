@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
-import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import { RemoteHome } from '../../../../test/support/frontends/remote-home.ts';
 import { splitArgs } from '../../../../test/support/redis/command-keys.ts';
 import { multibulk, startRedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { clientLimits } from '../../../serving/client-limits.ts';
+import { startTestNode } from '../../../../test/support/node/test-node.ts';
 
 const pipelineOf = (requests: readonly string[]): Buffer =>
   Buffer.concat(requests.map((request) => multibulk(...splitArgs(request))));
@@ -17,22 +17,28 @@ async function startAfterSlowWrite(context: TestContext, config?: Parameters<typ
   const harness = await startRedisHarness(context, config);
   const { node, frontend } = harness;
   const client = await harness.connect();
-  const change = node.changeRecords.bind(node);
-  const stateOf = (): string => JSON.stringify([...node.records.values()].map(({ bytes }) => bytes));
+  const change = node.updateKeys.bind(node);
+  const stateOf = async (): Promise<string> =>
+    JSON.stringify((await node.records.list()).map(({ bytes }) => bytes));
   /** `isOvertaken` tells whether a request took effect before the slow write. `updates` has the number of keys of each later update. */
   const send = async (...requests: string[]) => {
     const slow = Promise.withResolvers<void>();
     const updates: number[] = [];
-    node.changeRecords = async (asked) => {
+    node.updateKeys = async (asked) => {
       if (Buffer.from(asked.key).toString() === 'slow') await slow.promise;
       else updates.push(new Set([asked.key, ...(asked.keys ?? [])].map(String)).size);
       return await change(asked);
     };
-    const [before, processed] = [stateOf(), frontend.stats.commandsProcessed];
+    // The node replaces the intents of an earlier transaction after a delay, which would look like a write.
+    while ((await node.records.list()).some(({ isIntent }) => isIntent)) {
+      node.site.timers.advance(100);
+      await yieldToEventLoop();
+    }
+    const [before, processed] = [await stateOf(), frontend.stats.commandsProcessed];
     client.send(pipelineOf(['HINCRBY slow n 1', ...requests]));
     while (frontend.stats.commandsProcessed === processed) await yieldToEventLoop();
     for (let turn = 0; turn < 20; turn++) await yieldToEventLoop();
-    const isOvertaken = stateOf() !== before;
+    const isOvertaken = (await stateOf()) !== before;
     slow.resolve();
     const [, ...replies] = await client.replies(requests.length + 1);
     return { isOvertaken, replies, updates };
@@ -41,8 +47,7 @@ async function startAfterSlowWrite(context: TestContext, config?: Parameters<typ
 }
 
 test('an update of any kind takes effect after the earlier writes of its connection', async (context) => {
-  const { send, node } = await startAfterSlowWrite(context);
-  node.treeThresholdBytes = 4096;
+  const { send } = await startAfterSlowWrite(context);
   for (const request of [
     ...['LPUSH q job', 'RPUSH q job', 'LPUSHX q job', 'LINSERT q BEFORE job x', 'LMOVE q r LEFT LEFT'],
     ...['ZADD z 1 job', 'ZINCRBY z 1 job', 'GEOADD z 1 1 place', 'XADD s * job 1', 'XGROUP CREATE s g 0'],
@@ -111,9 +116,9 @@ test('without atomic transactions, waking writes run singly', async (context) =>
 test('in a transaction that runs as separate commands, waking writes wait for the earlier other writes', async (context) => {
   const { node, connect } = await startRedisHarness(context, { transactions: 'batch' });
   const client = await connect();
-  const change = node.changeRecords.bind(node);
+  const change = node.updateKeys.bind(node);
   const steps: string[] = [];
-  node.changeRecords = async (asked) => {
+  node.updateKeys = async (asked) => {
     const key = Buffer.from(asked.key).toString();
     steps.push(`start ${key}`);
     await yieldToEventLoop();
@@ -129,9 +134,9 @@ test('in a transaction that runs as separate commands, waking writes wait for th
 test('waking writes run singly if their transaction is refused, and never again if its outcome is unknown', async (context) => {
   const { node, connect } = await startRedisHarness(context);
   const client = await connect();
-  const change = node.changeRecords.bind(node);
+  const change = node.updateKeys.bind(node);
   let outcome: Awaited<ReturnType<typeof change<never>>>;
-  node.changeRecords = async (asked) => ((asked.keys?.length ?? 0) > 0 ? outcome : await change(asked));
+  node.updateKeys = async (asked) => ((asked.keys?.length ?? 0) > 0 ? outcome : await change(asked));
   const push = async (): Promise<string[]> => {
     client.send(pipelineOf(['HSET job a 1', 'RPUSH a 1', 'RPUSH b 1', 'LLEN a']));
     return (await client.replies(4)).slice(1).map((reply) => reply.split(/[ \r]/)[0] ?? '');
@@ -143,14 +148,14 @@ test('waking writes run singly if their transaction is refused, and never again 
 });
 
 test('waking writes take effect once if their keys move to another region while they are parked', async (context) => {
-  const [node, homeNode] = [new MemoryNode(), new MemoryNode()];
+  const [node, homeNode] = [await startTestNode(context), await startTestNode(context)];
   const link = new RemoteHome(node, homeNode);
   const { home } = node.members.regions;
   Object.assign(home, { hasRemoteHomes: false });
   await startRedisHarness(context, { node: homeNode });
   const client = await (await startRedisHarness(context, { node })).connect();
-  const change = node.changeRecords.bind(node);
-  node.changeRecords = async (asked) => {
+  const change = node.updateKeys.bind(node);
+  node.updateKeys = async (asked) => {
     await yieldToEventLoop();
     const outcome = await change(asked);
     Object.assign(node.members.record, { regions: { here: 'us', home: 'eu', others: [{ name: 'eu' }] } });

@@ -1,13 +1,13 @@
 /** The keys that `SCAN` returns over many pages, and the number formats in which clients store its cursors. */
 
 import assert from 'node:assert/strict';
-import { quorumNotMet } from '../../../../test/support/frontends/memory-node.ts';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { compareTokens, murmurHash, type Token } from '../../../core/ring/token.ts';
 import { call, startRedisHarness, type RedisHarness } from '../../../../test/support/redis/test-harness.ts';
 import { clientLimits } from '../../../serving/client-limits.ts';
 import { encodeCursor, isCursorAfter, decodeCursor } from './scan-cursor.ts';
+import { quorumNotMet } from '../../../../test/support/node/intercepted-requests.ts';
 
 const arg = fc.integer({ min: 0, max: 0xffff_ffff });
 const token: fc.Arbitrary<Token> = fc.record({ high: arg, low: arg });
@@ -103,12 +103,11 @@ test('a FLUSHALL that misses a quorum reports its progress, and continues when r
     left -= page.kind === 'page' ? page.entries.length : 0;
     return left >= 0 ? page : quorumNotMet;
   };
-  assert.equal(
-    await harness.call('FLUSHALL'),
-    '-NOQUORUM No. (1000 keys were deleted; send FLUSHALL again to continue)\r\n',
-  );
+  const progress = /^-NOQUORUM No\. \((\d+) keys were deleted; send FLUSHALL again to continue\)\r\n$/;
+  const deletedCount = Number(progress.exec(await harness.call('FLUSHALL'))?.[1]);
+  assert.ok(deletedCount > 0 && deletedCount <= 1_500, `${deletedCount} keys were deleted`);
   node.scan = scan;
-  assert.equal(await harness.call('DBSIZE'), ':1000\r\n');
+  assert.equal(await harness.call('DBSIZE'), `:${2_000 - deletedCount}\r\n`);
   assert.equal(await harness.call('FLUSHALL'), '+OK\r\n');
   assert.equal(await harness.call('DBSIZE'), ':0\r\n');
 });

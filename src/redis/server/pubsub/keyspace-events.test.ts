@@ -7,7 +7,6 @@ import {
   type RawRedisClient,
 } from '../../../../test/support/redis/test-harness.ts';
 import { parseReply } from '../../../../test/support/redis/command-keys.ts';
-import { treeThresholdBytes } from '../../../node/pages/tree-pages.ts';
 
 /** The channels and contents of the pub/sub messages that the reader has received. */
 async function messagesSoFar(reader: RawRedisClient, writer: RawRedisClient): Promise<unknown[][]> {
@@ -80,7 +79,6 @@ const eventsByCall: Readonly<Record<string, string>> = {
 
 test('subscribers get the same keyspace events as from redis-server', async (context) => {
   const harness = await startRedisHarness(context);
-  harness.node.treeThresholdBytes = treeThresholdBytes;
   const [reader, writer] = [await harness.connect(), await harness.connect()];
   await call(reader, 'PSUBSCRIBE __key*__:*');
   await call(writer, 'SET a 0');

@@ -6,13 +6,15 @@ import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import * as fc from 'fast-check';
 import { createAccess, createUsers } from '../../../../test/support/access/known-users.ts';
-import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import { call, multibulk, next, RawRedisClient } from '../../../../test/support/redis/test-harness.ts';
 import type { NodeId } from '../../../core/config.ts';
 import type { FailoverOutcome, MasterListener } from '../../../node/master/master-tracker.ts';
 import { Access } from '../../../serving/access/access.ts';
 import { commands } from '../table/command-table.ts';
 import { SentinelPort, type SentinelPortOptions } from './sentinel-port.ts';
+import { type TestNode, startTestNode } from '../../../../test/support/node/test-node.ts';
+import { reportSampleStatus } from '../../../../test/support/frontends/sample-status.ts';
+import { withOverrides } from '../../../sim/with-overrides.ts';
 
 interface Harness {
   readonly port: SentinelPort;
@@ -33,7 +35,7 @@ interface Harness {
 
 /** The Sentinel port of `n1`, which names `n2`. Of its peers, only `n2` has a Sentinel port. */
 async function start(context: TestContext, options: Partial<SentinelPortOptions> = {}): Promise<Harness> {
-  const memory = new MemoryNode();
+  const node = reportSampleStatus(await startTestNode(context));
   const state: Harness['state'] = {
     master: 'n2',
     healthy: ['n1', 'n2', 'n3'],
@@ -41,8 +43,7 @@ async function start(context: TestContext, options: Partial<SentinelPortOptions>
     failovers: 0,
   };
   let listener: MasterListener | undefined;
-  const master: typeof memory.master = {
-    ...memory.master,
+  const master: TestNode['master'] = withOverrides(node.master, {
     term: 7,
     get healthyNodes() {
       return state.healthy as NodeId[];
@@ -53,11 +54,11 @@ async function start(context: TestContext, options: Partial<SentinelPortOptions>
     failOver: () => (state.failovers++, state.outcome),
     hasSteppedDown: () => false,
     sentinelPortOf: (peer) => (peer === 'n2' ? 26_380 : undefined),
-  };
+  });
   const counts: string[] = [];
   const observer = { log: () => {}, count: (name: string) => void counts.push(name) };
   const port = new SentinelPort({
-    node: { id: memory.id, master, peers: () => memory.peers(), wallNow: () => memory.wallMs },
+    node: { id: node.id, master, peers: () => node.peers(), wallNow: () => node.wallMs },
     members: () => [1, 2, 3].map((index) => ({ ids: [`n${index}`], host: `10.0.0.${index}`, port: 9_001 })),
     access: new Access({ observer }),
     ...{ needsLogin: false, machineHost: undefined, downAfterMs: 2_000, masterNames: [], observer },

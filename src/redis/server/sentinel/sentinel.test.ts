@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test, type TestContext } from 'node:test';
 import { createAccess } from '../../../../test/support/access/known-users.ts';
-import { MemoryNode } from '../../../../test/support/frontends/memory-node.ts';
 import {
   call,
   multibulk,
@@ -18,12 +17,14 @@ import { getRequiredPermission } from '../../command/command.ts';
 import { commands } from '../table/command-table.ts';
 import type { RedisFrontendConfig } from '../redis-server.ts';
 import { sentinelChannels } from './sentinel-channels.ts';
+import { startTestNode } from '../../../../test/support/node/test-node.ts';
+import { reportSampleStatus } from '../../../../test/support/frontends/sample-status.ts';
 
 type Harness = RedisHarness & { name(id: string | undefined): void };
 
 /** The frontend of `n1`, which names `n2`. */
 async function start(context: TestContext, config: Partial<RedisFrontendConfig> = {}): Promise<Harness> {
-  const node = new MemoryNode();
+  const node = reportSampleStatus(await startTestNode(context));
   let masterId = 'n2' as NodeId | undefined;
   let listener: MasterListener | undefined;
   node.master.getMaster = () => masterId;
