@@ -113,6 +113,15 @@ test('an interceptor sees a write, and one with ca is refused before anything is
   assert.match(await write(t, tracedProxy, withCa), refusal);
 });
 
+test('a spy that is put on the global dispatcher between two writes sees the second [slow]', async (t) => {
+  const setUp = `
+    const agent = (await loadUndici()).getGlobalDispatcher();
+    await db.put('k', 'v');
+    const dispatch = agent.dispatch.bind(agent);
+    agent.dispatch = (...args) => (console.log('spied'), dispatch(...args))`;
+  assert.equal(await write(t, setUp, ''), 'node, node, spied, stored');
+});
+
 test('an agent that is no proxy does not keep ca from applying [slow]', async (t) => {
   assert.equal(await write(t, setDispatcher('new undici.Agent({ connections: 4 })'), withCa), 'node, stored');
 });

@@ -15,12 +15,14 @@ export function getGlobalDispatcher(): object | undefined {
   return (globalThis as Partial<Record<symbol, object>>)[globalDispatcherSymbol];
 }
 
-let checked: { readonly dispatcher: object | undefined; readonly kind: DispatcherKind } | undefined;
+let checked: Readonly<{ dispatcher: unknown; dispatch: unknown; kind: DispatcherKind }> | undefined;
 
 export function classifyGlobalDispatcher(): DispatcherKind {
   const dispatcher = getGlobalDispatcher();
-  if (checked === undefined || checked.dispatcher !== dispatcher)
-    checked = { dispatcher, kind: dispatcher === undefined ? 'default' : classify(dispatcher) };
+  // A test's spy replaces the method, and keeps the object.
+  const dispatch: unknown = dispatcher && Reflect.get(dispatcher, 'dispatch');
+  if (checked === undefined || checked.dispatcher !== dispatcher || checked.dispatch !== dispatch)
+    checked = { dispatcher, dispatch, kind: dispatcher === undefined ? 'default' : classify(dispatcher) };
   return checked.kind;
 }
 
