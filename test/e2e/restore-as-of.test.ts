@@ -232,17 +232,18 @@ test('--keys-from takes the listed keys, unless they have changed since the expo
   const exported = await runCommand(['export', '--db', '8', '--config', cluster.local.configPath]);
   const lines = exported.stdout.split('\n').filter((line) => line.includes('"bad"'));
   const path = join(cluster.folder, 'damaged.jsonl');
-  await writeFile(path, [...lines, '{"key":"@db8/deleted"}'].join('\r\n'));
-  await redis.set('changed', 'mended');
+  await writeFile(path, [...lines, '{"key":"@db8/deleted"}', '{"key":"@db8/recreated"}'].join('\r\n'));
+  await redis.mset('changed', 'mended', 'recreated', 'new');
   const { code, stdout, stderr } = await restoreAsOf(cluster, time, '--keys-from', path, '--json');
   assert.equal(code, 1);
-  assert.match(stderr, /list the keys without versions.*\n(?:.*\n)*.*1 of the keys cannot be restored/);
-  assert.deepEqual((JSON.parse(stdout) as { changed: unknown }).changed, {
-    count: 1,
-    examples: ['@db8/changed'],
-  });
-  const values = await redis.mget('damaged', 'changed', 'deleted', 'created', 'unlisted');
-  assert.deepEqual(values, ['good', 'mended', 'good', null, 'fine']);
+  assert.match(
+    stderr,
+    /list the keys with their new versions.*\n(?:.*\n)*.*2 of the keys cannot be restored/,
+  );
+  const { changed } = JSON.parse(stdout) as { changed: { examples: string[] } };
+  assert.deepEqual(changed.examples.toSorted(), ['@db8/changed', '@db8/recreated']);
+  const values = await redis.mget('damaged', 'changed', 'deleted', 'created', 'unlisted', 'recreated');
+  assert.deepEqual(values, ['good', 'mended', 'good', null, 'fine', 'new']);
 });
 
 test('keys with siblings are named if they differ, and the others are restored', async () => {

@@ -62,7 +62,8 @@ export async function restoreAsOf(task: LongTask, scope: PastScope, options: AsO
   const repeat = `repeat this command with --as-of ${formatInstant(asOfMs)}`;
   if (failure !== undefined)
     throw new CommandFailure(
-      `${failure.message}\nThe keys may be restored only in part. Keep their writers stopped, and ${repeat}`,
+      `${failure.message}\nThe keys may be restored only in part. Keep their writers stopped, and ${repeat}\n` +
+        'To undo both runs later, use the instant that the first one has printed for that.',
     );
   if (tallies.written.count > 0)
     throw new CommandFailure(`Clients are writing to these keys. Stop them, and ${repeat}`);
@@ -122,7 +123,7 @@ export async function recoverAsOf(
     return { asOfMs, report: planned, isDryRun: true };
   await skewHasPassed;
   inform(
-    `To undo this recovery, ${scope.hasVersions ? 'list the keys without versions, and ' : ''}use --as-of ${formatInstant(startedMs)}`,
+    `To undo this recovery, ${scope.versionsOf === undefined ? '' : 'list the keys with their new versions, and '}use --as-of ${formatInstant(startedMs)}`,
   );
   const report = new RecoveryReport();
   try {

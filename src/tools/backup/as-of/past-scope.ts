@@ -13,9 +13,8 @@ export interface PastScope {
   /** Prefixes of stored keys that cover the scope. The empty one is that of database 0. */
   readonly prefixes: readonly string[];
   has(key: Uint8Array): boolean;
-  /** The versions that the key may have if it is to be written; empty for any. */
-  versionsOf(key: Uint8Array): readonly Dot[];
-  readonly hasVersions: boolean;
+  /** Only for a list: the versions that a key may have if it is to be written. With none, it must be missing. */
+  readonly versionsOf?: (key: Uint8Array) => readonly Dot[];
   /** Remembers which options match a key, for `listUnmatched`. */
   markFound(key: Uint8Array): void;
   listUnmatched(): readonly string[];
@@ -33,8 +32,6 @@ export function selectScope(scope: KeyScope, keys: readonly string[] | undefined
   return {
     prefixes: isAll ? databasePrefixes : [...prefixes, ...findCommonPrefixes(selection.storedKeys)],
     has: (key) => (isAll ? !isInternalKey(keyBytes(key)) : !isLedgerKey(keyBytes(key)) && selection.has(key)),
-    versionsOf: () => [],
-    hasVersions: false,
     markFound: (key) => selection.markFound(key),
     listUnmatched: () => selection.listUnmatched(),
   };
@@ -46,7 +43,6 @@ export function selectListedKeys(list: KeyList): PastScope {
     prefixes: findCommonPrefixes(list.remaining.map(({ key }) => key)),
     has: (key) => list.has(key) && !isLedgerKey(keyBytes(key)),
     versionsOf: (key) => list.get(key)?.versions ?? [],
-    hasVersions: list.remaining.some(({ versions }) => versions.length > 0),
     markFound: (key) => void unmatched.delete(Buffer.from(key).toString('latin1')),
     listUnmatched: () => Array.from(unmatched.values(), (key) => JSON.stringify(Buffer.from(key).toString())),
   };

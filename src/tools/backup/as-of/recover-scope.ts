@@ -100,8 +100,12 @@ export class ScopeRecovery {
     if (writtenMs > startedMs || (reply.status === 404 && shouldExist && !this.#isCached(key)))
       return 'written';
     if (effect === 'unchanged' || effect === 'expired') return effect;
-    const versions = scope.versionsOf(key);
-    const hasChanged = versions.length > 0 && !versions.some((version) => hasVersion(reply, version));
+    const versions = scope.versionsOf?.(key);
+    const hasChanged =
+      versions !== undefined &&
+      (versions.length === 0
+        ? reply.status !== 404
+        : !versions.some((version) => hasVersion(reply, version)));
     if (hasChanged) this.#changedNames.add(keyToString(keyBytes(key)));
     return this.#findObstacle(key, comparison) ?? (hasChanged ? 'changed' : effect);
   }
