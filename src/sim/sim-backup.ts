@@ -17,28 +17,32 @@ import { ProcessScope } from './kernel/process-scope.ts';
 import { SimClock, SimClockHardware } from './kernel/sim-clock.ts';
 import type { SimRandom } from './kernel/sim-random.ts';
 import type { World } from './kernel/world.ts';
-import type { ScenarioContext } from './scenarios/fault-phase.ts';
+import type { SimCluster } from './sim-cluster.ts';
 import type { SimNode } from './sim-node.ts';
 
 export const backupFolder = 'backups/taken';
 /** How many milliseconds a node waits for the others at each step of a cut. */
 const cutPollsMax = 1_000;
 
+interface BackupContext {
+  readonly world: World;
+  readonly cluster: SimCluster;
+  readonly plan: { readonly quorum: { readonly w: number } };
+}
+
 /** Resolves to the records of a new backup; undefined if so many nodes are missing from it that it may lack acknowledged writes. */
-export async function takeBackup(context: ScenarioContext): Promise<readonly StoredRecord[] | undefined> {
+export async function takeBackup(context: BackupContext): Promise<readonly StoredRecord[] | undefined> {
   const { world, cluster } = context;
   const random = world.random.fork('backup');
   const client = new SimClient({ world, history: new History(), random });
-  return await readBackup(
-    context,
-    random,
-    await Promise.all(cluster.nodes.map((node) => backUpNode(client, node))),
-  );
+  const rebuilding = listRebuilding(cluster);
+  const disks = await Promise.all(cluster.nodes.map((node) => backUpNode(client, node)));
+  return await readBackup(context, random, { disks, rebuilding });
 }
 
 /** Like `takeBackup`, but leaves out one node, and ends the other copies at a consistent cut. Resolves to undefined if the cut fails. */
 export async function takeConsistentBackup(
-  context: ScenarioContext,
+  context: BackupContext,
   omitted: SimNode,
 ): Promise<readonly StoredRecord[] | undefined> {
   const { world, cluster } = context;
@@ -68,23 +72,37 @@ export async function takeConsistentBackup(
     };
     return await backUpNode(client, node, () => operator.backup(backupFolder, cut));
   };
+  const rebuilding = listRebuilding(cluster);
   const disks = await Promise.all(cluster.nodes.map(copy));
-  return counts.resumed === nodeCount ? await readBackup(context, random, disks) : undefined;
+  return counts.resumed === nodeCount ? await readBackup(context, random, { disks, rebuilding }) : undefined;
+}
+
+/** The nodes that count as missing although their copies are read, as in `backup` (tools/backup/take-backup.ts). */
+function listRebuilding({ nodes }: SimCluster): readonly NodeId[] {
+  return nodes.flatMap(({ id, api }) => {
+    const lossReason = api?.storage().lossReason;
+    const isJoining = lossReason === 'fresh' && api?.members.record.next !== undefined;
+    return lossReason === false || isJoining ? [] : id;
+  });
 }
 
 /** `disks` has the copy of each node, in the cluster's order. */
 async function readBackup(
-  { world, cluster, plan }: ScenarioContext,
+  { world, cluster, plan }: BackupContext,
   random: SimRandom,
-  disks: readonly (SimDisk | undefined)[],
+  {
+    disks,
+    rebuilding,
+  }: { readonly disks: readonly (SimDisk | undefined)[]; readonly rebuilding: readonly NodeId[] },
 ): Promise<readonly StoredRecord[] | undefined> {
   const diskByNode = new Map(
     cluster.nodes.flatMap(({ id }, index) =>
       disks[index] === undefined ? [] : [[id, disks[index]] as const],
     ),
   );
-  if (cluster.nodes.length - diskByNode.size >= plan.quorum.w) return undefined;
-  const replicaTable = Array.from({ length: plan.partitions }, (_, partition) =>
+  const missing = cluster.nodes.filter(({ id }) => !diskByNode.has(id) || rebuilding.includes(id));
+  if (missing.length >= plan.quorum.w) return undefined;
+  const replicaTable = Array.from({ length: cluster.placement.partitions }, (_, partition) =>
     cluster.placement.replicaIds(partition),
   );
   return await withBackupRecords({ world, random, disks: diskByNode, replicaTable }, listRecords);
@@ -131,16 +149,16 @@ export async function backUpNode(
     ),
   );
   const copy = new SimDisk();
-  for (const path of node.disk.paths().filter((candidate) => candidate.startsWith(`${backupFolder}/`))) {
+  const paths = node.disk.paths().filter((path) => path.startsWith(`${backupFolder}/`));
+  for (const path of paths)
     copy.writeNow(path.slice(backupFolder.length + 1), node.disk.readNow(path) ?? new Uint8Array(0));
-    node.disk.removeNow(path);
-  }
+  if (paths.length > 0) node.disk.removeNow(backupFolder);
   return kind === 'copied' ? copy : undefined;
 }
 
 /** Writes the records unless the cluster has newer versions. Large collections, which are merged in parts over HTTP, are left out. */
 export async function mergeBackup(
-  { world, cluster }: ScenarioContext,
+  { world, cluster }: BackupContext,
   records: readonly StoredRecord[],
 ): Promise<void> {
   const random = world.random.fork('merge');

@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+
+import { until } from '../../test/support/node/membership-helpers.ts';
+import { bytes, kill, someValue, withSimCluster } from '../../test/support/node/sim-harness.ts';
+import { takeBackup, takeConsistentBackup } from './sim-backup.ts';
+
+test('a simulated backup may lack one node, but not while another is being rebuilt', () =>
+  withSimCluster({}, async (harness) => {
+    const [n1, , n3] = harness.nodes;
+    const context = { ...harness, plan: { quorum: { w: 2 } } };
+    const countRecords = async (): Promise<unknown> => [
+      (await takeBackup(context))?.length,
+      (await takeConsistentBackup(context, n3))?.length,
+    ];
+    await until(harness, () => harness.nodes.every(({ api }) => api?.storage().lossReason === false));
+    await harness.node(1).put({ key: bytes('key'), value: someValue });
+    kill(n3);
+    assert.deepEqual(await countRecords(), [1, 1]);
+    kill(n1);
+    n1.replaceDisk();
+    harness.cluster.start(n1);
+    await until(harness, () => n1.isServing);
+    assert.deepEqual(await countRecords(), [undefined, undefined]);
+  }));
