@@ -100,6 +100,11 @@ export const limits = {
    * timeouts.
    */
   queueWaitMsMax: 30_000,
+  /**
+   * An update that arrives within this time after a Paxos round has begun may still join it, as the clients of the previous round do. It then
+   * gets the round's timestamp, so `restore --as-of` is inexact by as much.
+   */
+  lateJoinMsMax: 50,
   /** Maximum keys per internode message. A full client pipeline fits in one message, which the receiver processes in about 0.1 ms. */
   keysPerMessageMax: 128,
 } as const;

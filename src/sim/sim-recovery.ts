@@ -3,6 +3,7 @@
 import { countCopies } from '../core/cluster/cluster-record.ts';
 import { countWriteCopies } from '../core/cluster/replication-factor.ts';
 import type { NodeId } from '../core/config.ts';
+import { limits } from '../core/limits.ts';
 import type { BackupRecords } from '../node/backup/backup-records.ts';
 import { History } from './clients/history.ts';
 import { SimClient } from './clients/sim-client.ts';
@@ -63,7 +64,8 @@ export class ClockSamples {
   locate(timeMs: number): { readonly notBeforeMicros: number; readonly notAfterMicros: number } {
     return {
       notBeforeMicros: this.#samples.findLast(({ fastestMs }) => fastestMs < timeMs)?.micros ?? 0,
-      notAfterMicros: this.#samples.find(({ slowestMs }) => slowestMs > timeMs)?.micros ?? Infinity,
+      notAfterMicros:
+        this.#samples.find(({ slowestMs }) => slowestMs > timeMs + limits.lateJoinMsMax)?.micros ?? Infinity,
     };
   }
 }

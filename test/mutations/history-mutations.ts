@@ -111,6 +111,22 @@ export const historyMutations: readonly Mutation[] = [
     tests: cluster,
   },
   {
+    name: 'past-late-update-waits',
+    guarantee: 'a recovery omits an update that arrived later, during a slow round',
+    file: 'src/node/updates/key-queues.ts',
+    find: 'if (!mayJoin(update)) break;',
+    replace: '',
+    tests: ['test/simulation/late-updates.test.ts'],
+  },
+  {
+    name: 'past-late-command-waits',
+    guarantee: 'a recovery omits a Redis command that arrived later, during a slow round',
+    file: 'src/redis/engine/operation-queues.ts',
+    find: 'if (arrivedWallMs > wallMs + limits.lateJoinMsMax) return;',
+    replace: '',
+    tests: ['test/simulation/late-updates.test.ts'],
+  },
+  {
     name: 'past-commit-must-be-chosen',
     guarantee: 'a recovery omits a transaction whose commit record was never chosen',
     file: 'src/storage/history/commit-evidence.ts',

@@ -95,6 +95,8 @@ export class PendingUpdate {
   readonly request: MultiKeyUpdateRequest<unknown>;
   readonly purpose: UpdatePurpose;
   readonly lateWrite: StoredRecord | undefined;
+  /** When the update was created, in monotonic time. */
+  readonly startedAtMs: number;
   /** The distinct records that the update is known to need, sorted by name. */
   records: readonly NamedKey[];
   /**
@@ -141,8 +143,6 @@ export class PendingUpdate {
   readonly #onOutcome: UpdateOptions['onOutcome'];
   readonly #context: UpdateContext;
   #recordKeysByName: ReadonlyMap<string, NamedKey> | undefined;
-  /** When the update was created, in monotonic time. */
-  readonly #startedAtMs: number;
   #deadlineMs: number;
   #isGraceUsed = false;
   #failedRoundCount = 0;
@@ -166,8 +166,8 @@ export class PendingUpdate {
     // In a client's batch, all keys of a joint rewrite would get intents again.
     this.runsAlone ||= purpose === 'resolve intent' && this.isMultiRecord;
     this.needsPrepare = needsOwnPrepare || this.retryOf.length > 0;
-    this.#startedAtMs = context.clock.monotonicNow();
-    this.#deadlineMs = this.#startedAtMs + timeoutMs + extraRoundMs(this.records.length);
+    this.startedAtMs = context.clock.monotonicNow();
+    this.#deadlineMs = this.startedAtMs + timeoutMs + extraRoundMs(this.records.length);
     this.#cancelTimer = context.clock.startTimer(timeoutMs / 2, this.#onHalfTimeout.bind(this));
   }
 
@@ -276,7 +276,7 @@ export class PendingUpdate {
       'slow-batch': Infinity,
       'slow-round': replicaLimits.keyQueueWaitMsMax,
     }[blockedBy];
-    const fromMs = Math.min(nowMs, this.#startedAtMs + waitMsMax);
+    const fromMs = Math.min(nowMs, this.startedAtMs + waitMsMax);
     this.#isQueueWaitExceeded = fromMs < nowMs && blockedBy !== 'slow-round';
     this.#deadlineMs = Math.max(this.#deadlineMs, fromMs + timeoutMs + extraRoundMs(this.records.length));
   }
@@ -318,7 +318,7 @@ export class PendingUpdate {
   #timeOut(): void {
     const { clock, describeReplicas, findSilentReplicas } = this.#context;
     const replicasText = [...new Set(this.records.map(describeReplicas))].join(' and ');
-    const elapsedMs = clock.monotonicNow() - this.#startedAtMs;
+    const elapsedMs = clock.monotonicNow() - this.startedAtMs;
     if (this.#isQueueWaitExceeded) this.#context.onQueueTimeout();
     const replicas = [
       ...new Set(this.records.flatMap((key) => findSilentReplicas(key, elapsedMs))),

@@ -331,15 +331,17 @@ export class Batch<Update extends QueuedUpdate> {
   }
 
   /**
-   * Adds queued updates to the running batch, unless they need other records or their own prepare phase. Returns true if any were added.
+   * Adds queued updates to the running batch, unless they need other records or their own prepare phase, or `mayJoin` refuses them.
+   * Returns true if any were added.
    */
-  addQueued(): boolean {
+  addQueued(mayJoin: (update: Update) => boolean = () => true): boolean {
     if (this.#isSealed) return false;
     const previousCount = this.pending.length;
     const lockedQueues = new Map(this.#queues.map((queue) => [queue.name, queue]));
     // Updates that run alone keep their order, because they include the pipelined plain writes of a client.
     let hasSkippedAlone = false;
     for (const update of new Set(this.#queues.flatMap(({ waiting }) => waiting))) {
+      if (!mayJoin(update)) break;
       hasSkippedAlone ||= update.runsAlone && update.needsPrepare && !update.isSettled;
       if (hasSkippedAlone && update.runsAlone) continue;
       if (update.records.length > lockedQueues.size) continue;

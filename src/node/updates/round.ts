@@ -23,6 +23,7 @@
 
 import { assert, errorCodeOf, errorMessageOf, StoreError } from '../../core/errors.ts';
 import type { MaybePromise } from '../../core/async/maybe-promise.ts';
+import { limits } from '../../core/limits.ts';
 import { compareDots, type Dot } from '../../core/record/dot.ts';
 import { encodeRecord, type StoredRecord } from '../../core/record/record.ts';
 import type { Span } from '../../ports/tracing.ts';
@@ -136,7 +137,7 @@ export class Round {
     if (batch.pending.length === 0) return 'done';
     let ballot = this.#startBallot(mode);
     const failure = failureResultOf(ballot);
-    const bases = copies ?? (await this.#prepare(keys, ballot.dot));
+    const bases = copies ?? (await this.#prepare(keys, ballot));
 
     // 2. Apply the updates.
     const updates = fastPath === undefined ? this.#filterPreparedUpdates(bases) : batch.pending;
@@ -286,7 +287,7 @@ export class Round {
   }
 
   /** Runs the prepare phase. Resolves to the records for which a quorum promised. */
-  async #prepare(keys: readonly NamedKey[], dot: Dot): Promise<readonly RoundRecord[]> {
+  async #prepare(keys: readonly NamedKey[], { dot, atMs }: Ballot): Promise<readonly RoundRecord[]> {
     const { checksum, observer } = this.#nodeContext;
     const { replicaSetOf, leases } = this.#options;
     observer.count('agreement.rounds');
@@ -317,7 +318,7 @@ export class Round {
     const roundRecords = (await Promise.all(prepares)).flat();
     if (roundRecords.length < keys.length) observer.count('agreement.claims-refused');
     const earlierCount = this.#batch.pending.length;
-    if (this.#batch.addQueued())
+    if (this.#batch.addQueued(({ startedAtMs }) => startedAtMs <= atMs + limits.lateJoinMsMax))
       for (const { request } of this.#batch.pending.slice(earlierCount)) request.timeline?.beginRound();
     assert(
       this.#batch.pending.length <= replicaLimits.updatesPerRound,

@@ -11,6 +11,7 @@
 import { requestPhases, RequestTimeline } from '../../core/latency/request-timeline.ts';
 import { append } from '../../core/append.ts';
 import { limits } from '../../core/limits.ts';
+import type { Dot } from '../../core/record/dot.ts';
 import { mapSliced, type MaybeSliced } from '../../core/async/time-slicing.ts';
 import { ShortLivedMap } from '../../core/async/short-lived-map.ts';
 import type { Span } from '../../ports/tracing.ts';
@@ -36,6 +37,7 @@ interface QueuedRequest extends Pick<OperationRequest, 'keys' | 'work' | 'timeli
   readonly resolve: (reply: Reply) => void;
   /** The queue's `ageMs` when the request arrived. */
   readonly queuedAtMs: number;
+  readonly arrivedWallMs: number;
   /** It stays set, so that a batch that runs again counts the drop only once. */
   isDropped: boolean;
   /** The current batch's waits in the admission queue that had ended before the request arrived. */
@@ -82,6 +84,7 @@ export function enqueueUpdate(
       resolve,
       span,
       queuedAtMs: queue.ageMs,
+      arrivedWallMs: server.wallNow(),
       isDropped: false,
       earlierOverloadMs: queue.overloadMs,
     }),
@@ -220,11 +223,12 @@ class UpdateQueue implements OperationRequest<readonly Reply[]>, OperationListen
     return queueTimeoutReply;
   }
 
-  beforeRun(): void {
+  beforeRun({ wallMs }: Dot): void {
     const sessions = this.#sessions;
     const hasLateArrivals = sessions.length > 0 && sessions.length < this.#requests.length;
     if (!hasLateArrivals || this.#server.wallNow() > this.#batchOpenUntilMs) return;
-    for (const { session } of this.#requests.slice(sessions.length)) {
+    for (const { session, arrivedWallMs } of this.#requests.slice(sessions.length)) {
+      if (arrivedWallMs > wallMs + limits.lateJoinMsMax) return;
       // After a stall, such as a pause of this process, a new batch waits until the node knows which connections closed during the stall. A
       // request must not bypass that check by joining a running batch.
       if (this.#server.node.isAbandoned({ isDisconnected: true, presence: session.presence })) return;

@@ -68,8 +68,8 @@ export interface OperationRequest<Result = Reply> extends Pick<
   readonly sharesValues?: boolean;
   /** See `OperationPlan.mergeKind`. */
   readonly mergeKind?: MergeKind | undefined;
-  /** Called before each run, so that a batch can add the requests that have arrived in the meantime. */
-  beforeRun?(): void;
+  /** Called before each run, so that a batch can add the requests that have arrived in the meantime. `dot` dates the run's writes. */
+  beforeRun?(dot: Dot): void;
   /** Called if the operation fails because the only record that it uses has no quorum, or because the node is overloaded. */
   onUnavailable?(): void;
   /** The tracing span; by default the span of the running command. */
@@ -324,10 +324,16 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
     return new Set(keys.map((key) => keyToString(keyBytes(node.groupOf(key) ?? key)))).size === 1;
   }
 
-  readonly decide = (current: UpdateInput, time: TimeBounds): OperationDecision<Result> | 'unfinished' => {
+  readonly decide = (
+    current: UpdateInput,
+    time: TimeBounds,
+    dot: Dot = noDot,
+  ): OperationDecision<Result> | 'unfinished' => {
     this.#isPaused = false;
     try {
-      const decision = this.#slicedOperation.runSlice(current.fingerprint, () => this.#run(current, time));
+      const decision = this.#slicedOperation.runSlice(current.fingerprint, () =>
+        this.#run(current, time, dot),
+      );
       this.#isPaused = decision === 'unfinished';
       return decision;
     } catch (error) {
@@ -349,9 +355,9 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
     !this.#slicedOperation.hasMissedPages &&
     this.#handles.keyCount <= replicaLimits.snapshotRecordsMax;
 
-  #run(current: UpdateInput, time: TimeBounds): MaybeSliced<OperationDecision<Result>> {
+  #run(current: UpdateInput, time: TimeBounds, dot: Dot): MaybeSliced<OperationDecision<Result>> {
     // No request may join once a listing was read, because the listing would be older than that request.
-    if (this.listings === undefined) this.#request.beforeRun?.();
+    if (this.listings === undefined) this.#request.beforeRun?.(dot);
     if (this.timeline !== undefined) this.timeline.runs++;
     const handles = (this.#handles = new OperationHandles(this, current, time));
     const result = this.#request.work(handles.firstHandle);

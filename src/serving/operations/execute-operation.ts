@@ -12,7 +12,7 @@
 
 import { equalBytes } from '../../core/bytes/bytes.ts';
 import { assert, StoreError } from '../../core/errors.ts';
-import { noDot } from '../../core/record/dot.ts';
+import { noDot, type Dot } from '../../core/record/dot.ts';
 import { computeExpiryUpdateTimes } from '../../core/record/expiry-update.ts';
 import { findSiblingTime } from '../../core/siblings/sibling-record.ts';
 import { exactTime, type TimeBounds } from '../../core/clock/time-bounds.ts';
@@ -77,8 +77,12 @@ export type AccessMode =
 
 export interface Operation<Result> extends Omit<MultiKeyUpdateRequest<Result>, 'decide'> {
   readonly mode: AccessMode;
-  /** Computes the reply and the writes. It may be called more than once; see `UpdateFunction`. */
-  readonly decide: (current: UpdateInput, time: TimeBounds) => MultiKeyDecision<Result> | 'unfinished';
+  /** Computes the reply and the writes. It may be called more than once; see `UpdateFunction`. Only an atomic update has a `dot`. */
+  readonly decide: (
+    current: UpdateInput,
+    time: TimeBounds,
+    dot?: Dot,
+  ) => MultiKeyDecision<Result> | 'unfinished';
   /** Request options for reads and plain writes. */
   readonly options?:
     | Pick<RequestOptions, 'quorumMode' | 'context' | 'memory' | 'isolation' | 'readBytesMax'>
@@ -130,9 +134,9 @@ function withClientTimeline<Result>(operation: Operation<Result>): Operation<Res
   const timeline = operation.timeline === undefined ? operation.client?.timeline : undefined;
   if (timeline === undefined) return operation;
   let isPaused = false;
-  const decide: typeof operation.decide = (current, time) => {
+  const decide: typeof operation.decide = (current, time, dot) => {
     if (!isPaused) timeline.runs++;
-    const decision = operation.decide(current, time);
+    const decision = operation.decide(current, time, dot);
     isPaused = decision === 'unfinished';
     return decision;
   };
@@ -144,9 +148,9 @@ async function retryUpdate<Result>(
   operation: Operation<Result>,
 ): Promise<UpdateOutcome<Result>> {
   let hasCalledDecide = false;
-  const decide: typeof operation.decide = (current, time) => {
+  const decide: typeof operation.decide = (current, time, dot) => {
     hasCalledDecide = true;
-    return operation.decide(current, time);
+    return operation.decide(current, time, dot);
   };
   const outcome = await node.updateKeys({ ...operation, decide });
   // If the retry was refused before it could check for earlier attempts, the outcome of those attempts is still unknown.

@@ -10,7 +10,7 @@ export interface Recovery {
   readonly lists: Lists;
   /** The last moment at which no node's clock had reached the recovery's time. */
   readonly notBeforeMicros: number;
-  /** The first moment at which every node's clock had passed it. */
+  /** The first moment at which every node's clock had passed it by `limits.lateJoinMsMax`. */
   readonly notAfterMicros: number;
 }
 
