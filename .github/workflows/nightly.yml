@@ -68,11 +68,11 @@ jobs:
           # The former releases come from the history.
           fetch-depth: 0
       - uses: ./.github/actions/prepare
-      - if: ${{ startsWith(matrix.name, 'clients/') }}
+      - if: ${{ startsWith(matrix.name, 'clients/') || matrix.tools == '--applications' }}
         uses: actions/setup-go@v7
         with:
           go-version: '1.27'
-          cache-dependency-path: test/clients/go/go.sum
+          cache-dependency-path: test/*/go/go.sum
       - if: ${{ startsWith(matrix.name, 'clients/') || matrix.tools == '--applications' }}
         uses: actions/setup-java@v6
         with:

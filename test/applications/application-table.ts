@@ -5,8 +5,8 @@
  *     [--baseline <built checkout>] [--rounds 3] [--no-kill] [--no-advice] [--long-timeouts] [--verbose] [--publish]
  *
  * Each scenario runs against Redis 7.4 with `appendfsync always`, against three nodes with default settings, and once more while a node is
- * killed. The program exits with 1 if a result differs from that on Redis. It needs Linux with network namespaces, Python 3.15, Java 25,
- * Maven 3.10, and the programs of `scripts/test/install-test-tools.mjs --applications`. It installs the libraries itself.
+ * killed. The program exits with 1 if a result differs from that on Redis. It needs Linux with network namespaces, Python 3.15, Go 1.27,
+ * Java 25, Maven 3.10, and the programs of `scripts/test/install-test-tools.mjs --applications`. It installs the libraries itself.
  *
  * A scenario with workers is timed twice: with its workers spread over the nodes, and with all clients on the Sentinel master.
  * A time is the median of `--rounds` runs, after one that warms the server up. The server is emptied between runs.

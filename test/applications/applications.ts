@@ -61,6 +61,11 @@ export const applications: readonly Application[] = [
     install: () => buildScenario('python', { file: 'dramatiq_messages.py', library: 'dramatiq' }),
   },
   {
+    name: 'Asynq',
+    scenario: 'enqueues 600 tasks one by one, and runs them with one fetcher, with retries',
+    install: () => buildScenario('go', { file: 'asynq_tasks.go', library: 'github.com/hibiken/asynq' }),
+  },
+  {
     name: 'Redisson',
     scenario:
       '2,000 entries in a Bloom filter for a million, a map cache and an atomic batch; a contended lock',
@@ -99,7 +104,7 @@ function useNodeScenario(file: string, version: string): Promise<Installation> {
 }
 
 async function buildScenario(
-  language: 'python' | 'java',
+  language: 'python' | 'java' | 'go',
   { file, library }: Readonly<Record<'file' | 'library', string>>,
 ): Promise<Installation> {
   const source = join(import.meta.dirname, language);
