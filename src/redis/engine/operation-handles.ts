@@ -422,14 +422,14 @@ export class OperationHandles implements OperationContext {
     const last = storedKeys.length < limit ? undefined : storedKeys.at(-1);
     const isInPage = (key: Uint8Array): boolean =>
       (after === undefined || compareBytes(key, after) > 0) &&
-      (last === undefined || compareBytes(key, last) < 0);
+      (last === undefined || compareBytes(key, last) <= 0);
     const createdEntries = this.#entries.filter(
       ({ storedKey }) => isInPage(storedKey) && getStored(storedKey) === undefined,
     );
-    const exists = (key: Uint8Array): boolean =>
-      this.#findEntry(key)?.handle.exists ?? getStored(key) !== undefined;
-    const keys = [...storedKeys, ...createdEntries.map(({ storedKey }) => storedKey)]
-      .filter((key) => this.#isVisibleToAll(key) && exists(key))
+    // The stored keys include expired ones, which the operation may have created again.
+    const liveKeys = storedKeys.filter((key) => getStored(key) !== undefined);
+    const keys = [...liveKeys, ...createdEntries.map(({ storedKey }) => storedKey)]
+      .filter((key) => this.#isVisibleToAll(key) && this.#findEntry(key)?.handle.exists !== false)
       .toSorted(compareBytes);
     for (const storedKey of keys) {
       if (this.#watchedEntries !== undefined && this.#isWatchedAsMissing(storedKey))

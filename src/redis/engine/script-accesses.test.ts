@@ -92,3 +92,20 @@ test("a script's listing and its refusal do not affect the other scripts of its 
     }
     assert.deepEqual((await send('MULTI', create('x'), list('y'), create('z'), 'EXEC')).at(-1), [1, 0, 1]);
   }));
+
+test('a listing within a key group has a key once if the script has replaced an expired one', () =>
+  withCluster(async (counted) => {
+    const client = counted.connect();
+    await client.call('SET {slot}:1 1 PX 100');
+    await counted.world.sleep(200_000);
+    const script = "redis.call('SET', KEYS[1], 1) return redis.call('KEYS', '{slot}:*')";
+    assert.deepEqual(await client.call(`EVAL "${script}" 1 {slot}:1`), ['{slot}:1']);
+    await client.call('SET {slot}:2 1');
+    await client.call('PEXPIRE {slot}:1 100');
+    await counted.world.sleep(200_000);
+    const scan =
+      "redis.call('SET', KEYS[1], 1) local cursor, names = '0', '' repeat " +
+      "local page = redis.call('SCAN', cursor, 'MATCH', '{slot}:*', 'COUNT', 1) " +
+      "cursor, names = page[1], names .. table.concat(page[2]) until cursor == '0' return names";
+    assert.equal(await client.call(`EVAL "${scan}" 1 {slot}:1`), '{slot}:1{slot}:2');
+  }));
