@@ -109,3 +109,23 @@ test('a listing within a key group has a key once if the script has replaced an 
       "cursor, names = page[1], names .. table.concat(page[2]) until cursor == '0' return names";
     assert.equal(await client.call(`EVAL "${scan}" 1 {slot}:1`), '{slot}:1{slot}:2');
   }));
+
+test("KEYS within a key group reads only the pages of its pattern's prefix, and finds all of their keys", () =>
+  withCountedCluster({ nodes: 4, config: { groups: ['{}'] } }, async (counted) => {
+    const replicas = counted.replicasOf('{g}');
+    const fill = "for i = 1, 3000 do redis.call('SET', '{g}' .. i, string.rep('x', 100)) end";
+    await counted.connect(replicas[0]).call(`EVAL "${fill}" 1 {g}`);
+    const outsider = counted.cluster.nodes.find((node) => !replicas.includes(node));
+    const client = counted.connect(outsider);
+    const count = (pattern: string): Promise<unknown> =>
+      client.call(
+        `EVAL "redis.call('SET', KEYS[1], 1) return #redis.call('KEYS', ARGV[1])" 1 {g}20x ${pattern}`,
+      );
+    const countFetchedPages = (): number => outsider?.api?.counters()['pages.fetched'] ?? 0;
+    assert.equal(await count('{g}20*'), 112);
+    const narrowPages = countFetchedPages();
+    assert.equal(await count('{g}*'), 3001);
+    assert.ok(narrowPages < countFetchedPages() / 3, `${narrowPages} of ${countFetchedPages()} pages`);
+    for (const [pattern, expected] of Object.entries({ '{g}1*': 1111, '{g}999': 1, '{g}2?': 10, '{g}x*': 0 }))
+      assert.equal(await count(pattern), expected, pattern);
+  }));

@@ -62,7 +62,10 @@ export function tooManyKeysError(): CommandError {
 }
 
 /** The prefix shared by all stored keys that match a pattern; undefined if the pattern has no literal prefix. */
-export function getPatternPrefix({ server }: Session, pattern: Buffer | undefined): Uint8Array | undefined {
+export function getPatternPrefix(
+  { server }: { readonly server: Pick<Session['server'], 'database'> },
+  pattern: Buffer | undefined,
+): Uint8Array | undefined {
   const literal = pattern && literalPrefix(pattern.subarray(0, patternBytesMax));
   // If the pattern was truncated, its last byte may be a backslash that escapes the next byte. Drop that byte from the prefix.
   const fixedPrefix =

@@ -10,6 +10,7 @@
  */
 
 import { appendAll } from '../../../core/append.ts';
+import { compareBytes, prefixEnd } from '../../../core/bytes/bytes.ts';
 import { clientLimits } from '../../../serving/client-limits.ts';
 import { scanReadable } from '../../../serving/access/scan-readable.ts';
 import { readsAsDeleted } from '../../../core/record/record.ts';
@@ -169,18 +170,40 @@ function listInScript({ operation }: KeyHandle, query: KeyQuery): KeyListing {
   return operation.listKeys({ ...query, count: Math.max(query.count, scriptCountMin) });
 }
 
-function listGroupKeys(
-  { server, name, keysAfter }: OperationKeyGroup,
-  { cursor, pattern, count }: KeyQuery,
-): KeyListing {
+function listGroupKeys(group: OperationKeyGroup, { cursor, pattern, count }: KeyQuery): KeyListing {
+  const { server, name, keysAfter } = group;
   const { from, splitsGroups } = server.scanCursors.decode(cursor);
-  const { keys, last } = keysAfter(from.afterKey, splitsGroups ? count : Infinity);
+  const { keys, last } =
+    count === Infinity
+      ? { keys: listAroundPrefix(group, getPatternPrefix(group, pattern)), last: undefined }
+      : keysAfter(from.afterKey, splitsGroups ? count : Infinity);
   const matchingKeys = keys.flatMap((storedKey) => {
     const key = toKeyName(server.database, storedKey);
     return key === undefined || (pattern !== undefined && !matchesGlob(pattern, key)) ? [] : [key];
   });
   const next = last && { ...server.node.partitioner.tokenOf(name), afterKey: last };
   return { keys: matchingKeys, cursor: server.scanCursors.encode(next) };
+}
+
+/**
+ * Lists a group's keys with a prefix, and some of their neighbours. A listing of the whole group would hold up all its writers. The pages
+ * double in size, because the script may run again for each one that is not in memory.
+ */
+function listAroundPrefix(
+  { keysAfter }: OperationKeyGroup,
+  prefix: Uint8Array = new Uint8Array(),
+): readonly Uint8Array[] {
+  const [stem, lastByte = 0] = [prefix.subarray(0, -1), prefix.at(-1)];
+  // The listing starts after a key that sorts just before the prefix.
+  let after = lastByte === 0 ? stem : Uint8Array.of(...stem, lastByte - 1, 0xff);
+  const end = prefixEnd(prefix);
+  const keys: Uint8Array[] = [];
+  for (let limit = scriptCountMin; ; limit *= 2) {
+    const page = keysAfter(after, limit);
+    appendAll(keys, page.keys);
+    if (page.last === undefined || (end !== undefined && compareBytes(page.last, end) >= 0)) return keys;
+    after = page.last;
+  }
 }
 
 function toReadableScanRequest(
