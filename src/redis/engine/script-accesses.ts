@@ -60,7 +60,7 @@ export class ScriptAccesses {
 function phantomError({ key, pattern }: { readonly key: Buffer; readonly pattern: Buffer }): CommandError {
   return new CommandError(
     `ERR a script may not both list "${formatForError(pattern, 128)}" and create "${formatForError(key, 128)}", because KEYS and SCAN ` +
-      'miss the keys that concurrent scripts create; nothing was changed. Keep the names in a set, or begin the pattern and the ' +
-      "script's keys with one {tag}",
+      'miss the keys that concurrent scripts create; nothing was changed. Keep the names in a set. Or, if the cluster has the ' +
+      'key group "{}", begin the pattern and all keys of the script, and of its MULTI, with one {tag}',
   );
 }
