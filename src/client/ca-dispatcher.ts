@@ -22,6 +22,7 @@ export function createDispatcherChoice(ca: string): (connectTimeoutMs: number) =
       agents.set(connectTimeoutMs, agent);
       return agent;
     }
+    if (hasInterceptors(dispatcher)) throw createBehindProxyError();
     const copy =
       proxyCopies.get(dispatcher) ??
       copyNodeProxy(dispatcher, { ...options, requestTls: { ca, allowH2: false } });
@@ -34,12 +35,7 @@ export function createDispatcherChoice(ca: string): (connectTimeoutMs: number) =
 function copyNodeProxy(dispatcher: object, options: object): object {
   const { constructor } = dispatcher;
   const settings = readProxySettings('node:https') ?? readProxySettings('node:http');
-  if (settings === undefined || constructor.name !== 'EnvHttpProxyAgent' || hasInterceptors(dispatcher)) {
-    const error = new TypeError(
-      "ca cannot apply to this program's global dispatcher, which may be a proxy, so leave ca out",
-    );
-    throw Object.assign(error, { code: caBehindProxyCode });
-  }
+  if (settings === undefined || constructor.name !== 'EnvHttpProxyAgent') throw createBehindProxyError();
   const read = (name: string): string => settings[name] || settings[name.toUpperCase()] || '';
   const proxies = {
     httpProxy: read('http_proxy'),
@@ -47,6 +43,12 @@ function copyNodeProxy(dispatcher: object, options: object): object {
     noProxy: read('no_proxy'),
   };
   return Reflect.construct(constructor, [{ ...options, ...proxies }]) as object;
+}
+
+function createBehindProxyError(): TypeError {
+  const message =
+    "ca cannot apply to this program's global dispatcher, which may be a proxy, so leave ca out";
+  return Object.assign(new TypeError(message), { code: caBehindProxyCode });
 }
 
 function readProxySettings(name: 'node:http' | 'node:https'): ProxyEnvironment | undefined {

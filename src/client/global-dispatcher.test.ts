@@ -120,6 +120,8 @@ test('a spy that is put on the global dispatcher between two writes sees the sec
     const dispatch = agent.dispatch.bind(agent);
     agent.dispatch = (...args) => (console.log('spied'), dispatch(...args))`;
   assert.equal(await write(t, setUp, ''), 'node, node, spied, stored');
+  const behindProxy = await write(t, `http.setGlobalProxyFromEnv(); ${setUp}`, withCa);
+  assert.match(behindProxy, /^proxy, node, not-applied: .*ca cannot apply/);
 });
 
 test('an agent that is no proxy does not keep ca from applying [slow]', async (t) => {
