@@ -142,21 +142,13 @@ export type WriteOutcome<K extends Key = Key> = KeyOutcome<K, Written>;
 /** The default TTL of the result that `once` stores. */
 const onceTtlMs = 24 * 60 * 60 * 1_000;
 
-// A mock that returns a plain `Client` must be assignable to `typeof connect`. The first overload is generic, because
-// TypeScript ignores type parameters when it compares overloads. The second has the same type parameter, or else a mock such as
-// `(nodes, options) => …` would need type annotations. `ReturnType` and `Parameters` see the last overload.
-/* oxlint-disable typescript/no-unnecessary-type-parameters -- see above */
 /** Creates a client that returns every key as a string. A key that is not UTF-8 is the error `KEY_NOT_TEXT`. */
 export function connect<Form extends string = string>(
   nodes: string | readonly string[],
   options: TextKeysOptions & { readonly keysAs: Form },
 ): Client<ReturnedKey<Form>>;
 /** Creates a client for the cluster of the given nodes. One address is enough; with several, the client fails over when a node is down. */
-export function connect<_Form extends string = string>(
-  nodes: string | readonly string[],
-  options?: ConnectOptions,
-): Client;
-/* oxlint-enable typescript/no-unnecessary-type-parameters */
+export function connect(nodes: string | readonly string[], options?: ConnectOptions): Client;
 export function connect(nodes: string | readonly string[], options: ConnectOptions = {}): Client {
   return new Client([nodes].flat(), options);
 }

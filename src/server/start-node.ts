@@ -65,14 +65,12 @@ export interface NodeOptions {
 export interface ApplicationNode extends AsyncDisposable {
   /** The node's base URL. Its `/ready` endpoint reports whether the node can serve reads and writes. */
   readonly url: string;
-  /* oxlint-disable typescript/no-unnecessary-type-parameters -- as for `connect` */
   /** Like the overload below, but the client returns every key as a string. */
   client<Form extends string = string>(
     options: TextKeysOptions & { readonly keysAs: Form },
   ): Client<ReturnedKey<Form>>;
   /** Creates a client that sends requests to this node. If this node does not respond, the client fails over to the other nodes. */
-  client<_Form extends string = string>(options?: ConnectOptions): Client;
-  /* oxlint-enable typescript/no-unnecessary-type-parameters */
+  client(options?: ConnectOptions): Client;
   /** Finishes the requests in flight, closes the store and stops the node's process. */
   stop(): Promise<void>;
 }

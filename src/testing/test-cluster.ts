@@ -145,15 +145,13 @@ export class TestCluster implements AsyncDisposable {
     return `redis://127.0.0.1:${this.#getNode(node).address.port}`;
   }
 
-  /* oxlint-disable typescript/no-unnecessary-type-parameters -- as for `connect` */
   /** Like the overload below, but the client returns every key as a string. */
   client<Form extends string = string>(
     node: string | undefined,
     options: TextKeysOptions & { readonly keysAs: Form },
   ): Client<ReturnedKey<Form>>;
   /** Creates a client for the given node, or by default for all nodes. */
-  client<_Form extends string = string>(node?: string, options?: ConnectOptions): Client;
-  /* oxlint-enable typescript/no-unnecessary-type-parameters */
+  client(node?: string, options?: ConnectOptions): Client;
   client(node?: string, options: ConnectOptions = {}): Client {
     return connect(node === undefined ? this.nodes.map((name) => this.url(name)) : this.url(node), options);
   }

@@ -3,12 +3,9 @@
 import assert from 'node:assert/strict';
 import { connect, StoreError, type Client, type Held } from '../../src/client/client.ts';
 
-/** An application's test double, whose parameters have no annotations. */
-const connectDouble: typeof connect = (nodes, options) => connect(nodes, options);
-
 export async function run(url: string): Promise<void> {
   const db = connect([url], { keysAs: 'text' });
-  await readAndWrite(connectDouble(url));
+  await readAndWrite(connect(url));
   await updateAtomically(db);
 
   const keys: string[] = [];
