@@ -61,6 +61,13 @@ const advice: readonly (readonly [codes: RegExp, title: string, text: string])[]
   [/CLOCK/, 'Synchronise the clocks', 'One node’s clock differs from the other nodes’ clocks.'],
 ];
 
+const waitOrInvestigate: Incident['action'] = {
+  title: 'Wait, or investigate',
+  text: 'This usually clears up within a minute. If it persists, run:',
+  command: 'mini-dynamo status',
+  followUp: 'In a checkout, or a project that depends on it, prefix the command with npx.',
+};
+
 /** Returns the alarm to show, or undefined if the cluster is healthy. */
 export function detectIncident(snapshot: ClusterSnapshot): Incident | undefined {
   const { cluster, traffic, requests, isUnreachable } = snapshot;
@@ -153,7 +160,7 @@ function chooseCause(
   const finding = findings.find(isFault) ?? (faults.length === 0 ? findings[0] : undefined);
   if (finding === undefined) {
     if (faults.length === 0) return undefined;
-    return { cause: withFindings(describeWarnings(faults)), action: adviseNextStep(faults) };
+    return { cause: withFindings(describeWarnings(faults)), action: waitOrInvestigate };
   }
   const [title, actionTitle] = chooseHeadings(finding);
   const text = [...new Set(findings.map(({ remedy }) => remedy))].join(' ');
@@ -191,7 +198,7 @@ function describeSymptoms(
   if (atMs - remarksSinceMs < symptomsMsMin) return undefined;
   return {
     cause: { ...describeWarnings(remarks), title: 'The cluster is catching up' },
-    action: adviseNextStep(remarks),
+    action: waitOrInvestigate,
   };
 }
 
@@ -360,19 +367,6 @@ function describeWarnings(remarks: readonly string[]): Incident['cause'] {
   return {
     title: isShort ? title : `${/^[\w-]+(?=:)/.exec(first)?.[0] ?? 'The cluster'} needs attention`,
     text: remarks.map(toSentence).join(' '),
-  };
-}
-
-function adviseNextStep(remarks: readonly string[]): Incident['action'] {
-  const next = remarks.map((remark) => /Next: (.+)$/.exec(remark)?.[1]).find((step) => step !== undefined);
-  return {
-    title: next === undefined ? 'Wait, or investigate' : toSentence(next).replace(/\.$/, ''),
-    text: next === undefined ? 'This usually clears up within a minute. If it persists, run:' : '',
-    command: next === undefined ? 'mini-dynamo status' : undefined,
-    followUp:
-      next === undefined
-        ? 'In a checkout, or a project that depends on it, prefix the command with npx.'
-        : '',
   };
 }
 
