@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { createAccess } from '../../../test/support/access/known-users.ts';
+import { samplePeer } from '../../../test/support/frontends/sample-status.ts';
 import { startHarness, type Reply } from '../../../test/support/frontends/test-harness.ts';
 import { startRedisHarness } from '../../../test/support/redis/test-harness.ts';
 import { ManualClock } from '../../../test/support/sim/manual-clock.ts';
@@ -194,17 +195,7 @@ test("the console's own failures are not listed, and a node that does not report
 
 test('a failed request is listed with its client, cause and outcome, for users who may read its key', async (context) => {
   const { node, http, redis, read } = await startWithUsers(context, { hasPeers: true });
-  node.peers = () => [
-    {
-      id: 'n2' as never,
-      up: false,
-      suspect: false,
-      latencyMs: 1,
-      incarnation: 2,
-      silentMs: 9_000,
-      hintsPending: 0,
-    },
-  ];
+  node.peers = () => [{ ...samplePeer, up: false, silentMs: 9_000, hintsPending: 0 }];
   const message = '1 of the required 2 replicas acknowledged the write';
   const dot = { wallMs: 5, counter: 0, actor: 'n1.a' };
   node.write = async () => ({

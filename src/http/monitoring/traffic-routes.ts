@@ -289,19 +289,19 @@ export async function buildReport(
 
 function reportPeers(node: NodeApi): PeerView[] {
   const { laggingPeers, limpingMembers } = node.master;
-  return node.peers().map(({ id, up, events, wasBusy = false }) => {
+  return node.peers().map(({ id, up, events, wasBusy }) => {
     const sentinelPort = node.master.sentinelPortOf(id);
     return {
       id,
       up,
-      since_ms: events?.sinceMs === undefined ? null : Math.round(events.sinceMs),
+      since_ms: events.sinceMs === undefined ? null : Math.round(events.sinceMs),
       lagging: laggingPeers.includes(id),
       limping: limpingMembers.includes(id),
       busy: wasBusy,
-      restarts_1m: events?.restartsLastMinute ?? 0,
-      restarts_10m: events?.restartsLastTenMinutes ?? 0,
-      outages_1m: events?.outagesLastMinute ?? 0,
-      reconnections_1m: events?.reconnectionsLastMinute ?? 0,
+      restarts_1m: events.restartsLastMinute,
+      restarts_10m: events.restartsLastTenMinutes,
+      outages_1m: events.outagesLastMinute,
+      reconnections_1m: events.reconnectionsLastMinute,
       ...(sentinelPort !== undefined && { sentinel_port: sentinelPort }),
     };
   });

@@ -52,7 +52,7 @@ interface PeerStatusSources {
 export function buildPeerStatus(
   id: NodeId,
   { health, suspicion, hints, nowMs }: PeerStatusSources,
-): PeerStatus {
+): Omit<PeerStatus, 'events' | 'wasBusy'> {
   return {
     id,
     up: health.isUp(id, nowMs),

@@ -39,9 +39,9 @@ export interface PeerStatus {
   readonly silentMs: number | undefined;
   readonly hintsPending: number;
   /** The peer's recent restarts and outages. */
-  readonly events?: PeerEvents;
+  readonly events: PeerEvents;
   /** Whether the peer's recent heartbeats have reported a busy CPU. */
-  readonly wasBusy?: boolean;
+  readonly wasBusy: boolean;
 }
 
 export type Health =

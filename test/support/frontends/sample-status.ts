@@ -2,7 +2,26 @@
 
 import type { NodeId } from '../../../src/core/config.ts';
 import type { KeyTrace } from '../../../src/node/operator/key-trace.ts';
+import type { PeerStatus } from '../../../src/node/operator/status-api.ts';
 import type { TestNode } from '../node/test-node.ts';
+
+export const samplePeer: PeerStatus = {
+  id: 'n2' as NodeId,
+  up: true,
+  suspect: false,
+  latencyMs: 0.75,
+  incarnation: 2,
+  silentMs: 12,
+  hintsPending: 4,
+  events: {
+    sinceMs: undefined,
+    restartsLastMinute: 0,
+    restartsLastTenMinutes: 0,
+    outagesLastMinute: 0,
+    reconnectionsLastMinute: 0,
+  },
+  wasBusy: false,
+};
 
 export function reportSampleStatus(node: TestNode): TestNode {
   node.hints = () => {
@@ -24,10 +43,7 @@ export function reportSampleStatus(node: TestNode): TestNode {
       collectedBytes: 500,
     };
   };
-  node.peers = () => {
-    const seen = { up: true, suspect: false, latencyMs: 0.75, incarnation: 2, silentMs: 12 };
-    return [{ id: 'n2' as NodeId, ...seen, hintsPending: 4 }];
-  };
+  node.peers = () => [samplePeer];
   node.admission = () => {
     const latencies = { averageMs: 3.25, baselineMs: 1.5, targetMs: 20 };
     return { limit: 256, inFlight: 12, queued: 3, oldestMs: 4.5, ...latencies };
