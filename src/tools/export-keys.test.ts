@@ -14,7 +14,6 @@ import { formatLine } from './json-line.ts';
 import { LongTask } from './long-task.ts';
 import { budgetBytes } from './reply-budget.ts';
 import { RetryingClient } from './retrying-client.ts';
-import { found } from '../../test/support/frontends/suspended-operations.ts';
 
 test('an unreadable key is reported and the export continues, but a node that is not ready aborts it', async (t) => {
   const { port, node, request } = await startHarness(t);
@@ -99,11 +98,8 @@ for (const [smallCount, ending] of [
     const inListedOrder = keys.toSorted((left, right) =>
       compareTokens(murmur3.tokenOf(left), murmur3.tokenOf(right)),
     );
-    for (const key of keys) await node.put({ key, value: Buffer.alloc(1) });
-    // The store would spend most of the test on copying the large values.
-    const smallKeys = new Set(inListedOrder.slice(0, smallCount).map(String));
-    node.read = async ({ key }) =>
-      found(smallKeys.has(Buffer.from(key).toString()) ? smallValue : largeValue);
+    for (const [index, key] of inListedOrder.entries())
+      await node.put({ key, value: index < smallCount ? smallValue : largeValue });
     const exportTo = async (write: ExportOptions['write']): ReturnType<typeof exportKeys> => {
       using client = new RetryingClient({ host: '127.0.0.1', port });
       const onRefused = (): void => undefined;
