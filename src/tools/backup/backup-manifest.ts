@@ -15,6 +15,7 @@ import * as z from 'zod';
 
 import { isNodeId, type NodeId } from '../../core/config.ts';
 import { parseClusterRecord, serializeClusterRecord } from '../../core/cluster/cluster-record-json.ts';
+import { errorCodeOf, errorMessageOf } from '../../core/errors.ts';
 import type { PartitionerName } from '../../core/ring/partitioner.ts';
 import { partitionerMarkerPath } from '../../storage/node-files/partitioner-marker.ts';
 import { errnoOf } from '../../platform/disk/disk-error.ts';
@@ -175,7 +176,11 @@ export async function readManifest(folder: string): Promise<BackupManifest> {
   try {
     return manifestSchema.parse(value);
   } catch (error) {
-    throw new CommandFailure(`${path} is corrupt: it has missing or invalid fields.`, { cause: error });
+    const problem =
+      errorCodeOf(error) === 'FORMAT_UNSUPPORTED'
+        ? `cannot be read: ${errorMessageOf(error)}`
+        : 'is corrupt: it has missing or invalid fields';
+    throw new CommandFailure(`${path} ${problem}.`, { cause: error });
   }
 }
 

@@ -15,11 +15,18 @@ import { createRecord } from '../../../test/support/storage/store-contract-recor
 import { snapshotsFolder, listFiles, BackupSnapshots } from '../../platform/disk/backup-snapshots.ts';
 import type { NodeId } from '../../core/config.ts';
 import { StoreError } from '../../core/errors.ts';
+import { latestLevel } from '../../core/cluster/cluster-level.ts';
 import { createInitialRecord, type ClusterRecord } from '../../core/cluster/cluster-record.ts';
 import { FileDisk } from '../../platform/disk/file-disk.ts';
 import { ClusterFile } from '../../storage/node-files/cluster-file.ts';
 import { findFreePorts } from '../../server/local-cluster/free-ports.ts';
-import { verifyFiles, describeMissingMembers, readManifest } from './backup-manifest.ts';
+import {
+  verifyFiles,
+  describeMissingMembers,
+  readManifest,
+  beginManifest,
+  writeManifest,
+} from './backup-manifest.ts';
 import { openBackup } from './backup-folders.ts';
 import { LongTask } from '../long-task.ts';
 import { restoreFolders } from './restore-folders.ts';
@@ -307,6 +314,15 @@ test(
     }
   },
 );
+
+test('the backup of a cluster at a later compatibility level is not called corrupt', async (t) => {
+  const folder = await temporaryFolder(t);
+  const { backup, manifest } = await backUpNodes(folder, [await startStoredNode(t, { id: 'n1', folder })]);
+  const record = { ...manifest.record, level: latestLevel + 1 };
+  await beginManifest(backup);
+  await writeManifest(backup, { ...manifest, record });
+  await assert.rejects(readManifest(backup), /cannot be read: .*install a newer version/);
+});
 
 test('a corrupt backup changes no data directory, and a directory that has data is refused [slow]', async (t) => {
   const folder = await temporaryFolder(t);
