@@ -172,6 +172,29 @@ test('a prepare on fewer replicas than its quorum ends without asking for a prom
   assert.equal(await preparing, undefined);
 });
 
+test('a prepare writes no local promise once its epoch has ended, since the next epoch waits for an idle replica', async () => {
+  const call: RemoteCalls['call'] = (peers, _, __, onResult) => {
+    for (const peer of peers) onResult(peer, { kind: 'timeout' });
+  };
+  for (const isStopped of [false, true]) {
+    const clock = new ManualClock();
+    const context = createProposerContext(clock, call);
+    let promiseCount = 0;
+    const prepare = (): Promise<never> => new Promise(() => promiseCount++);
+    const replicaContext = {
+      ...context,
+      config: { ...context.config, id: replicaIds[0] },
+      rpc: { call, batch: atOnce, isStopped },
+      replica: { prepare },
+    } as unknown as NodeContext;
+    const phases = new PaxosPhases(replicaContext, () => Promise.resolve(undefined));
+    const preparing = phases.prepare(record, jointReplicaSet(replicaIds));
+    clock.advance(1);
+    assert.equal(await preparing, undefined);
+    assert.equal(promiseCount, isStopped ? 0 : 1);
+  }
+});
+
 test('a decided prepare does not keep its round in memory while a replica has yet to reply', async () => {
   const clock = new ManualClock();
   const lateReplies: (() => void)[] = [];

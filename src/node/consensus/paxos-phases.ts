@@ -330,6 +330,8 @@ export class PaxosPhases {
     }
     if (peers.length > 0) rpc.call(peers, { kind: 'claim', timeoutMs, run }, timeoutMs, onResult);
     if (!replicaIds.includes(config.id)) return;
+    // The switch to the next epoch waits for an idle replica, which the promises of retried rounds would prevent.
+    if (rpc.isStopped) return onResult(config.id, unreachable);
     const onLocalReply = (reply: PromiseReply): void =>
       onResult(config.id, rpc.isStopped ? unreachable : reply);
     void replica.prepare(run, { ageMsMax: timeoutMs }).then(onLocalReply);
