@@ -73,7 +73,6 @@ import {
   type DisposableSubscription,
   type Message,
   type SubscribeOptions,
-  type Subscription,
 } from './subscription.ts';
 import {
   diagnoseMergeFailure,
@@ -657,27 +656,15 @@ export class Client<K extends Key = Key> {
     return await publishMessage(this.#session, channel, message, options);
   }
 
-  /* oxlint-disable typescript/no-unnecessary-type-parameters -- as for `connect`, so that an override may return a plain `Subscription` */
   /**
    * Subscribes to pub/sub channels, and calls `listener` for each message published from now on. Delivery is at most
    * once, and in order per publisher. The subscription moves to another node if its node fails.
    */
-  subscribe<S extends Subscription = DisposableSubscription>(
-    channels: Key | readonly Key[],
-    listener: (message: Message) => void,
-    options?: SubscribeOptions,
-  ): Promise<NoInfer<S>>;
-  subscribe<_S extends Subscription = DisposableSubscription>(
-    channels: Key | readonly Key[],
-    listener: (message: Message) => void,
-    options?: SubscribeOptions,
-  ): Promise<Subscription>;
-  /* oxlint-enable typescript/no-unnecessary-type-parameters */
   async subscribe(
     channels: Key | readonly Key[],
     listener: (message: Message) => void,
     options: SubscribeOptions = {},
-  ): Promise<Subscription> {
+  ): Promise<DisposableSubscription> {
     checkOptions('subscribe', options);
     return await openSubscription(this.#session, channels, listener, options);
   }

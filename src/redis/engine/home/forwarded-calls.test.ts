@@ -148,7 +148,6 @@ test('a client blocks on a key in its home region, and pops nothing once it has 
 test('blocking commands over HTTP go to the home region, and return at once as they do locally', async (t) => {
   const { us } = await startRegions(t, { groups: ['{}'] }, { groups: ['{}'] });
   const alone = await startRedisHarness(t, { groups: ['{}'] });
-  // Streams need a cluster that stores trees.
   const blocking = [
     'BLPOP none {a}list 0',
     'BRPOP {a}list 0',
