@@ -326,16 +326,8 @@ export const redisMutations: readonly Mutation[] = [
     name: 'watch-missing-own-write',
     guarantee: "a watcher's own write to the hash tag does not abort its EXEC",
     file: 'src/redis/engine/operation.ts',
-    find: 'missingKeys.ignoreGroup(node.groupOf(key))',
+    find: 'missingKeys.markWritten(node.groupOf(key))',
     replace: 'void key',
-    tests: ['test/simulation/watched-keys.test.ts'],
-  },
-  {
-    name: 'watch-retry-is-not-starved',
-    guarantee: 'the writes of a busy hash tag do not abort every retry of an EXEC',
-    file: 'src/redis/engine/transactions/transaction-commands.ts',
-    find: 'session.abortedKeys?.has(storedKey) === true',
-    replace: 'false',
     tests: ['test/simulation/watched-keys.test.ts'],
   },
   {

@@ -61,24 +61,6 @@ test('a write to another key aborts EXEC only within a hash tag, so that a queue
     await checkRaces(harness, neighbourSteps, { prefixes: ['{g#}k'], commits: false });
   }));
 
-test('the writes of a busy hash tag abort no retry, but the watched key still does', () =>
-  withWorkers(1, {}, async ({ connect, machine }) => {
-    const [watcher, other] = [connect(machine(1)), connect(machine(2))];
-    const race = async (key: string, ...requests: readonly string[]): Promise<unknown> => {
-      await watcher.call(`WATCH ${key}`);
-      for (const request of requests) await other.call(request);
-      const reply = await exec(watcher);
-      await watcher.call('UNWATCH');
-      return reply;
-    };
-    assert.equal(await race('{g}k', 'INCR {g}busy'), null);
-    assert.deepEqual(await race('{g}k', 'INCR {g}busy'), ['OK']);
-    assert.equal(await race('{g}k', 'SET {g}k 1', 'DEL {g}k'), null);
-    assert.equal(await race('{g}other', 'SET {g}other 1', 'DEL {g}other'), null);
-    assert.equal(await race('{g}other', 'SET {g}other 1'), null);
-    for (let tries = 0; tries < 2; tries++) assert.equal(await race('k', 'SET k 1', 'DEL k'), null);
-  }));
-
 test('EXEC fails for a key that plain writes have created and deleted', () =>
   withWorkers(1, {}, async ({ connect, machine, node }) => {
     const [watcher, key] = [connect(machine(1)), bytes('k')];

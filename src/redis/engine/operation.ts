@@ -414,7 +414,7 @@ export class RedisOperation<Result> implements Operation<RunResult<Result>>, Ope
       session.recordAckCount(acknowledged);
       const { missingKeys } = session;
       if (missingKeys !== undefined)
-        for (const { key } of mutations) missingKeys.ignoreGroup(node.groupOf(key));
+        for (const { key } of mutations) missingKeys.markWritten(node.groupOf(key));
       if (session.writtenVersions === undefined) continue;
       for (const { key, mutation } of mutations) {
         // A key in a key group is stored inside the group's record. Deleting it leaves no tombstone, so there is no version to record.

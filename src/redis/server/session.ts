@@ -207,8 +207,6 @@ export class Session implements WaitingClient {
   watched: readonly WatchedKey[] | CommandError | undefined = undefined;
   /** Undefined unless a watched key was missing. */
   missingKeys: MissingKeys | undefined = undefined;
-  /** The `missingKeys` of the last `EXEC`, if it was aborted. */
-  abortedKeys: MissingKeys | undefined = undefined;
   /** Which replies `CLIENT REPLY` suppresses. `skip-current` refers to the most recently started command. */
   replySuppression: 'off' | 'skip-next' | 'skip-current' | undefined = undefined;
   readonly subscriptions: SessionSubscriptions;

@@ -209,7 +209,7 @@ async function sendBatch(
     const dot = parseDot(responseHeader.changed[index] ?? '');
     return { key, dot, isDeleted: dot === undefined };
   });
-  for (const written of writtenKeys) session.missingKeys?.ignoreGroup(node.groupOf(written.key));
+  for (const written of writtenKeys) session.missingKeys?.markWritten(node.groupOf(written.key));
   await waitUntilVisible(server, writtenKeys);
   return replies;
 }

@@ -26,8 +26,8 @@ export function findObservedRecord(node: FrontendNodeApi, storedKey: Uint8Array)
 export class MissingKeys {
   /** The stored keys, as binary text. */
   readonly names: Set<string>;
-  /** The groups of the keys, as binary text, and whether `EXEC` ignores the modification of each. */
-  readonly #isIgnoredByGroup = new Map<string, boolean>();
+  /** The groups of the keys, as binary text, and whether the connection has written to each. */
+  readonly #isWrittenByGroup = new Map<string, boolean>();
 
   constructor(names: readonly string[] = []) {
     this.names = new Set(names);
@@ -36,25 +36,23 @@ export class MissingKeys {
   /** `group` is the key's group, if it is in any. */
   add(storedKey: Uint8Array, group: Uint8Array | undefined): void {
     this.names.add(toBinaryText(storedKey));
-    if (group !== undefined && !this.ignoresGroup(group))
-      this.#isIgnoredByGroup.set(toBinaryText(group), false);
+    if (group !== undefined && !this.hasWritten(group))
+      this.#isWrittenByGroup.set(toBinaryText(group), false);
   }
 
   has(storedKey: Uint8Array): boolean {
     return this.names.has(toBinaryText(storedKey));
   }
 
-  /**
-   * Stops observing a group whose writes might abort every retry too: because the connection has itself written to it since `WATCH`, or
-   * because its previous `EXEC` was aborted while it watched the same missing key.
-   */
-  ignoreGroup(group: Uint8Array | undefined): void {
+  /** Notes a write of the connection to a key in this group, if it is in any. */
+  markWritten(group: Uint8Array | undefined): void {
     const name = group && toBinaryText(group);
-    if (name !== undefined && this.#isIgnoredByGroup.has(name)) this.#isIgnoredByGroup.set(name, true);
+    if (name !== undefined && this.#isWrittenByGroup.has(name)) this.#isWrittenByGroup.set(name, true);
   }
 
-  ignoresGroup(group: Uint8Array | undefined): boolean {
-    return group !== undefined && this.#isIgnoredByGroup.get(toBinaryText(group)) === true;
+  /** Whether the connection has itself written to this group since `WATCH`. If that aborted `EXEC`, every retry would abort too. */
+  hasWritten(group: Uint8Array | undefined): boolean {
+    return group !== undefined && this.#isWrittenByGroup.get(toBinaryText(group)) === true;
   }
 
   /** Notes that the client has read, listed or written a value of this key. */

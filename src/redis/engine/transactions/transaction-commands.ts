@@ -33,7 +33,7 @@ export const transactionCommands: readonly Command[] = [
     'Runs the queued commands of a transaction atomically.',
     {
       bypassesMulti: true,
-      run: async (session, _args, request) => {
+      run: (session, _args, request) => {
         const { watched, missingKeys } = session;
         const transaction = takeTransaction(session, 'EXEC');
         if (watched instanceof CommandError) throw watched;
@@ -41,11 +41,9 @@ export const transactionCommands: readonly Command[] = [
           if (each.dot !== undefined || missingKeys === undefined) return each;
           const [{ key }, storedKey] = [each, session.toStoredKey(each.key)];
           if (!missingKeys.has(storedKey)) return { key, dot: unreadDot };
-          return missingKeys.ignoresGroup(session.node.groupOf(storedKey)) ? { key, dot: undefined } : each;
+          return missingKeys.hasWritten(session.node.groupOf(storedKey)) ? { key, dot: undefined } : each;
         });
-        const reply = await transaction.runAndRecord(session, request, expected);
-        session.abortedKeys = reply.kind === 'null-array' ? missingKeys : undefined;
-        return reply;
+        return transaction.runAndRecord(session, request, expected);
       },
     },
   ),
@@ -112,9 +110,7 @@ async function watch(session: Session, args: readonly Buffer[]): Promise<Reply> 
   for (const { key, dot } of newWatchedKeys) {
     if (dot !== undefined) continue;
     const storedKey = session.toStoredKey(key);
-    const group = session.node.groupOf(storedKey);
-    (session.missingKeys ??= new MissingKeys()).add(storedKey, group);
-    if (session.abortedKeys?.has(storedKey) === true) session.missingKeys.ignoreGroup(group);
+    (session.missingKeys ??= new MissingKeys()).add(storedKey, session.node.groupOf(storedKey));
   }
   session.watched = [...watched, ...newWatchedKeys];
   return okReply;
