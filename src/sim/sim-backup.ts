@@ -1,7 +1,7 @@
 /** Takes a backup of a simulated cluster and merges it back, as `backup` and `restore --merge` do, but without HTTP. */
 
 import { crc32 } from '../core/bytes/crc32.ts';
-import type { ReplicaTable } from '../core/cluster/cluster-record.ts';
+import { countCopies, type ReplicaTable } from '../core/cluster/cluster-record.ts';
 import type { NodeId } from '../core/config.ts';
 import { StoreError } from '../core/errors.ts';
 import { toOriginalVersion } from '../core/record/history.ts';
@@ -27,7 +27,7 @@ const cutPollsMax = 1_000;
 interface BackupContext {
   readonly world: World;
   readonly cluster: SimCluster;
-  readonly plan: { readonly quorum: { readonly w: number } };
+  readonly plan: { readonly quorum: { readonly n: number; readonly w: number } };
 }
 
 /** Resolves to the records of a new backup; undefined if so many nodes are missing from it that it may lack acknowledged writes. */
@@ -100,8 +100,11 @@ async function readBackup(
       disks[index] === undefined ? [] : [[id, disks[index]] as const],
     ),
   );
-  const missing = cluster.nodes.filter(({ id }) => !diskByNode.has(id) || rebuilding.includes(id));
-  if (missing.length >= plan.quorum.w) return undefined;
+  const missing = cluster.nodes.flatMap(({ id }) =>
+    diskByNode.has(id) && !rebuilding.includes(id) ? [] : id,
+  );
+  const record = cluster.nodes.find(({ isServing }) => isServing)?.api?.members.record;
+  if (record === undefined || countCopies(record, missing, plan.quorum.n) >= plan.quorum.w) return undefined;
   const replicaTable = Array.from({ length: cluster.placement.partitions }, (_, partition) =>
     cluster.placement.replicaIds(partition),
   );
