@@ -121,7 +121,7 @@ export const pipelineMutations: readonly Mutation[] = [
     file: rules,
     find: "publish: { isWrite: false, follows: 'all'",
     replace: "publish: { isWrite: false, follows: 'none'",
-    tests: ['src/redis/server/pubsub/pubsub-commands.test.ts'],
+    tests: ['src/redis/engine/pipeline/scheduler.test.ts'],
   },
   {
     name: 'pipeline-merge-waits',

@@ -27,7 +27,8 @@ interface Regions {
 type Config = Parameters<typeof startRedisHarness>[1];
 
 async function startRegions(t: TestContext, ofUs: Config = {}, ofEu: Config = {}): Promise<Regions> {
-  const [follower, home] = [await startTestNode(t), await startTestNode(t)];
+  const follower = await startTestNode(t, { groups: ofUs.groups ?? [] });
+  const home = await startTestNode(t, { groups: ofEu.groups ?? [] });
   const mode = new RemoteHome(follower, home);
   return {
     us: await startRedisHarness(t, { ...ofUs, node: follower }),
@@ -285,7 +286,8 @@ function untilWaiting({ node }: RedisHarness, isWaiting = true): Promise<void> {
 }
 
 test('EXEC fails if a forwarded command has seen a key that was missing at WATCH', async (t) => {
-  const { us, eu } = await startRegions(t);
+  // A group by prefix keeps no trace of the key.
+  const { us, eu } = await startRegions(t, { groups: ['k'] }, { groups: ['k'] });
   const client = await us.connect();
   await call(client, 'READWRITE');
   for (const [write, read, expected] of [
