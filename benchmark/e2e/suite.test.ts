@@ -9,7 +9,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 
@@ -108,8 +108,8 @@ test('every installed server answers every workload correctly, and appears in th
 });
 
 test('servers that are not installed are skipped with a notice, and the rest is measured', async (context) => {
-  // Nothing but Node: no redis-server, no etcd, no nats-server, and none of the tools by which costs are counted.
-  const environment = { ...process.env, PATH: dirname(process.execPath) };
+  // No redis-server, no etcd, no nats-server, and none of the tools by which costs are counted.
+  const environment = { ...process.env, PATH: import.meta.dirname };
   const { output, results, html } = await bench(context, ['--only', 'distribution'], environment);
   assert.match(output, /SKIPPED: Redis.*: redis is not installed/);
   assert.match(output, /SKIPPED: etcd.*: etcd is not installed/);
