@@ -52,7 +52,7 @@ const overloadIndex = requestPhases.indexOf('overload');
 const queueTimeoutReply = errorReply(
   `BUSY waited ${limits.queueWaitMsMax} ms behind other commands on the same keys, and timed out; nothing was changed`,
 );
-/** The period of the timer that advances a busy queue's `ageMs`. Using a timer avoids reading the clock for each command. */
+/** The period of the timer that advances a busy queue's `ageMs`. */
 const tickMs = 1_000;
 
 /** For each database, its queues by name. */
