@@ -5,6 +5,8 @@ import { createAccess } from '../../test/support/access/known-users.ts';
 import { backUpNodes, startStoredNode, temporaryFolder } from '../../test/support/frontends/stored-node.ts';
 import { startHarness } from '../../test/support/frontends/test-harness.ts';
 import { startRedisHarness } from '../../test/support/redis/test-harness.ts';
+import { BackupSnapshots } from '../platform/disk/backup-snapshots.ts';
+import { clientLimits } from '../serving/client-limits.ts';
 import { RetryingClient } from '../tools/retrying-client.ts';
 
 test('the log names the user who changes or copies the whole store, and no key', async (context) => {
@@ -23,6 +25,24 @@ test('the log names the user who changes or copies the whole store, and no key',
     'operator.asked ops asked for POST /debug/repair {"address":"127.0.0.1"}',
     'operator.asked ops asked for POST /cluster/wishes {"wishes":[{"id":"n2","go":"leave"}]} {"address":"127.0.0.1"}',
   ]);
+});
+
+test('a backup that waits for a slow node does not use up the entries of its user', async (context) => {
+  const { access, logged } = createAccess({ default: { isAdmin: true } });
+  const backupSnapshots = new BackupSnapshots(await temporaryFolder(context));
+  const harness = await startHarness(context, { access, backupSnapshots });
+  const polls = Array<string>(clientLimits.auditEntriesMax).fill('meet');
+  for (const to of [...polls, 'hold', 'release']) {
+    const { status } = await harness.request('POST', '/debug/backup/moment', {
+      body: JSON.stringify({ to }),
+    });
+    assert.equal(status, 200);
+  }
+  await harness.request('POST', '/debug/compact', { body: '{}' });
+  assert.deepEqual(
+    logged.map((line) => /asked for POST (\S+)/.exec(line)?.[1]),
+    ['/debug/backup/moment', '/debug/backup/moment', '/debug/compact'],
+  );
 });
 
 test('deletes over HTTP count as a bulk delete on every route, unless they are refused', async (context) => {

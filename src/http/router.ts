@@ -6,6 +6,8 @@
  * The fixed paths need only a `Map`, and `zod` validates their JSON. Fastify would add 47 packages.
  */
 
+import { isDeepStrictEqual } from 'node:util';
+
 import { badRequest, StoreError } from '../core/errors.ts';
 import type { Access } from '../serving/access/access.ts';
 import type { Permission } from '../serving/access/permission.ts';
@@ -244,7 +246,7 @@ export class Router {
         ? exchange.refuse(errorReply)
         : refuseNotApplied(exchange, errorReply);
     }
-    if (isAudited(route)) {
+    if (isAudited(route, body)) {
       // Member ids and addresses are safe to log; other bodies may contain keys.
       const bodyText = route.name.includes(' /cluster/') && body !== null ? ` ${JSON.stringify(body)}` : '';
       const [user, address] = [exchange.user?.name, exchange.remoteAddress];
@@ -296,7 +298,9 @@ export class Router {
 }
 
 /** Whether a route is an administrative action on the store or the cluster. Such requests are logged with their user and address. */
-function isAudited({ name }: Route): boolean {
+function isAudited({ name }: Route, body: unknown): boolean {
+  // A backup polls with this request, which changes nothing. It would use up its user's entries within seconds.
+  if (name === 'POST /debug/backup/moment' && isDeepStrictEqual(body, { to: 'meet' })) return false;
   return /^(POST|DELETE) \/(debug|cluster)\//.test(name);
 }
 
