@@ -194,6 +194,12 @@ test('files between Redis and a cluster', { skip: withoutReferenceRedis() }, asy
     assert.deepEqual((await server.keys('*')).toSorted(), ['list', 'set', 'zset']);
   });
 
+  await t.test('a cluster takes such a file through a pipe, as Redis does', async () => {
+    assert.match(pipeInto(cluster, await exportFile('--db=9:3')), /errors: 0/);
+    await cluster.select(9);
+    assert.deepEqual([await cluster.dbsize(), await cluster.llen('list')], [6, 9_000]);
+  });
+
   await t.test('a stream entry that no script can add is exported only for database 0', async (context) => {
     const fields = Array.from({ length: 9_000 }, String);
     await cluster

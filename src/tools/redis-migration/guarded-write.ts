@@ -14,8 +14,12 @@ const guardArgCount = 5;
 /** Lua unpacks fewer than 8,000 values. Only a stream entry with thousands of fields has more, and cannot be split. */
 const guardedArgsMax = 7_900;
 
-/** Fails unless the user may run a command. Redis 6 cannot be asked, so there the command runs on a temporary key. */
+/**
+ * Fails unless the user may run a command. Redis 6 cannot be asked, so there the command runs on a temporary key. mini-dynamo refuses every
+ * such question, and has no permissions for single commands.
+ */
 const permissionScript = `if redis.acl_check_cmd then
+  if not pcall(redis.acl_check_cmd,'EVAL','','0') then return end
   if redis.acl_check_cmd(unpack(ARGV,2)) then return end
   return redis.error_reply('NOPERM this user may not run '..ARGV[2]..', so '..KEYS[1]..' is incomplete')
 end
