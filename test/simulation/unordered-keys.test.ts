@@ -3,7 +3,9 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 
+import { DirectCommits } from '../../src/node/transactions/direct/direct-commits.ts';
 import { LedgerPool } from '../../src/node/transactions/ledger-pool.ts';
+import { clientLimits } from '../../src/serving/client-limits.ts';
 import { SimulatedRedis, type SimulatedRedisClient } from '../support/redis/simulated-redis.ts';
 import { withWorkers, type Workers } from '../support/redis/simulated-workers.ts';
 import { withTwoRegions } from '../support/sim/two-regions.ts';
@@ -17,6 +19,8 @@ const byScript: Limiter = (key) => [
 const byMulti: Limiter = (key) => ['MULTI', `INCR ${key}`, `EXPIRE ${key} 600`, 'EXEC'];
 const limiters = { script: byScript, MULTI: byMulti };
 const webRequestCount = 320;
+const largeKeys = ['large1', 'large2', 'large3', 'large4'];
+const largeValue = 'x'.repeat(clientLimits.mergeBytesMax / 2);
 
 /** Resolves to the replies, without the acknowledgements. */
 async function pipeline(client: SimulatedRedisClient, requests: readonly string[]): Promise<unknown[]> {
@@ -31,7 +35,10 @@ async function overtakes(
   key: string,
 ): Promise<boolean> {
   await pipeline(client, ['DEL slow', `DEL ${key}`]);
+  // One merge could finish as soon as the limiter does. No two deletes of these values fit into one.
+  for (const large of largeKeys) assert.equal(await client.call(`SET ${large} ${largeValue}`), 'OK');
   const chain = Array.from({ length: 8 }, () => ['SET slow 0', 'GET slow']).flat();
+  chain.push(...largeKeys.map((large) => `DEL ${large}`));
   const replies = pipeline(client, [...chain, 'SET slow done', ...limit(key)]);
   while ((await observer.call(`GET ${key}`)) === null);
   const isOvertaken = (await observer.call('GET slow')) !== 'done';
@@ -65,7 +72,7 @@ for (const { title, workers = 1, database = 0, groups = ['{}'], key = 'rl:a', is
   { title: 'in the catch-all group of another database [slow]', groups: [''], database: 2, isGrouped: true },
 ])
   test(`a limiter leaves the order of its connection, but not that of its key, ${title}`, () =>
-    withWorkers(workers, { groups, unorderedPrefixes }, async (harness) => {
+    withWorkers(workers, { groups, unorderedPrefixes, valueBytesMax: largeValue.length }, async (harness) => {
       for (const worker of harness.workers) {
         const clients = { client: harness.connect(worker), observer: harness.connect(worker) };
         for (const client of Object.values(clients)) await client.call(`SELECT ${database}`);
@@ -127,16 +134,20 @@ async function serveWebRequests({ connect, machine, world }: Workers, limit: Lim
   await Promise.all(Array.from({ length: 32 }, serve));
 }
 
-/** A transaction reserves room in a ledger for exactly the keys on which it writes intents. */
+/** A transaction writes intents on the keys of its direct commit, or on those for which it reserves room in a ledger. */
 async function countIntents(
   context: TestContext,
   limit: Limiter,
   prefixes: readonly string[],
 ): Promise<number> {
-  const { mock } = context.mock.method(LedgerPool.prototype, 'reserve');
+  const reservations = context.mock.method(LedgerPool.prototype, 'reserve').mock;
+  const commits = context.mock.method(DirectCommits.prototype, 'commit').mock;
   await withWorkers(1, { unorderedPrefixes: prefixes }, (harness) => serveWebRequests(harness, limit));
-  mock.restore();
-  return mock.calls.flatMap(({ arguments: [, keys] }) => keys).length;
+  context.mock.restoreAll();
+  return (
+    reservations.calls.flatMap(({ arguments: [, keys] }) => keys).length +
+    commits.calls.flatMap(({ arguments: [proposal] }) => proposal.roundRecords).length
+  );
 }
 
 for (const [name, limit] of Object.entries(limiters)) {
