@@ -46,13 +46,14 @@ describe('--json', () => {
     await server.start();
     const key = '"long"'.repeat(40);
     assert.ok(hasStatus(await server.client('n1').put(key, 'value'), 204));
-    assert.partialDeepStrictEqual(
-      await report(`follow redis://${formatAddress(server.node('n1').address)} --check`, 1),
-      {
-        different: 1,
-        differences: [{ database: 0, key }],
-      },
-    );
+    const check = `follow redis://${formatAddress(server.node('n1').address)} --check`;
+    assert.partialDeepStrictEqual(await report(check, 1), {
+      different: 1,
+      differences: [{ database: 0, key }],
+    });
+    // A check that passes removes the internal key by which the failed one has marked the cluster.
+    assert.ok(hasStatus(await server.client('n1').delete(key), 204));
+    assert.partialDeepStrictEqual(await report(check), { different: 0 });
   });
 
   test('keys are listed across pages, as text or base64', async () => {
