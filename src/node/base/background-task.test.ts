@@ -32,6 +32,29 @@ test('a task runs an iteration, waits for the returned time, and continues', asy
   assert.equal(clock.timers, 0);
 });
 
+test('a task that waits only for a wake holds no timer, and can be stopped', async () => {
+  const clock = new ManualClock();
+  let rounds = 0;
+  const task = new BackgroundTask({
+    name: 'test',
+    tasks: new TaskList(),
+    clock,
+    observer: silentObserver,
+    iterate: () => {
+      rounds++;
+      return Promise.resolve(Infinity);
+    },
+    errorBackoffMs: 10,
+  });
+  task.start();
+  await settled();
+  assert.deepEqual([rounds, clock.timers], [1, 0]);
+  task.wake();
+  await settled();
+  assert.deepEqual([rounds, clock.timers], [2, 0]);
+  await task.stop();
+});
+
 test('a failed iteration is reported, and retried after its pause', async () => {
   const clock = new ManualClock();
   let rounds = 0;

@@ -63,7 +63,7 @@ export class BackgroundTask {
     readonly tasks: TaskList;
     readonly clock: Clock;
     readonly observer: Observer;
-    /** Runs one iteration, and returns the milliseconds to wait before the next. */
+    /** Runs one iteration, and returns the milliseconds to wait before the next. `Infinity` waits for `wake`. */
     readonly iterate: (signal: AbortSignal) => Promise<number>;
     readonly errorBackoffMs: number;
     /** The delay before the first iteration, for example to give peers time to connect. `wake` cuts it short too. */
@@ -130,9 +130,9 @@ export class BackgroundTask {
    */
   #wait(pauseMs: number): Promise<void> {
     return new Promise((resolve) => {
-      const cancel = this.#clock.startTimer(pauseMs, resolve);
+      const cancel = pauseMs === Infinity ? undefined : this.#clock.startTimer(pauseMs, resolve);
       this.#interruptWait = () => {
-        cancel();
+        cancel?.();
         resolve();
       };
     });

@@ -217,7 +217,7 @@ export class DirectCommits {
     this.#task.wake();
   }
 
-  /** Resolves to the delay before the next try. */
+  /** Resolves to the delay before the next try. A new commit in doubt wakes the task. */
   async #recoverAll(): Promise<number> {
     const options = { ...this.#options, phases: this.#options.phases(), isWritable: this.#isWritable };
     const recover = async (commit: PendingCommit): Promise<void> => {
@@ -229,7 +229,7 @@ export class DirectCommits {
     };
     const results = await Promise.allSettled(Array.from(this.#inDoubt, recover));
     for (const result of results) if (result.status === 'rejected') throw result.reason;
-    if (this.#inDoubt.size === 0) return idleMs;
+    if (this.#inDoubt.size === 0) return Infinity;
     this.#retryMs = Math.min(2 * this.#retryMs, replicaLimits.commitRecoveryMsMax);
     return this.#retryMs;
   }
@@ -244,9 +244,6 @@ export class DirectCommits {
     return this.#options.phases().nodeContext;
   }
 }
-
-/** A commit in doubt wakes the task, so this delay only keeps its timer finite. */
-const idleMs = 3_600_000;
 
 function toAttempt({ roundRecords }: RoundProposal, ballot: Dot, nodeContext: NodeContext): Attempt {
   const versions: StoredRecord[] = [];
