@@ -5,7 +5,7 @@
  * The clusters of all variants run at once and are driven in turn, and ratios compare the runs of one round. On a busy machine, compare CPU
  * time instead of rates. Two starts of one version can differ by 5 % for as long as they run, so pool several `--starts` to resolve less.
  *
- * Exits with 1 if a load throws, or completes no operation.
+ * If a load throws on a variant, or completes no operation, the run names both, goes on without that cell, and exits with 1.
  */
 
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -64,12 +64,20 @@ async function compare(
     for (const prepare of new Set(rows.map(({ load }) => load.prepare)))
       for (const target of targets) await prepare?.(target);
     for (const { name, load, runs } of rows) {
+      const failed = new Set<Target>();
       // The warm-up alternates too, because V8 discards the compiled code of an idle process.
       for (let round = 0; round < effort.warmUpRounds + effort.rounds; round++) {
         const first = round % targets.length;
         for (const target of [...targets.slice(first), ...targets.slice(0, first)]) {
-          const figures = await load.measure(target, { round, durationMs: effort.seconds * 1_000 });
-          if (round >= effort.warmUpRounds) runs[targets.indexOf(target)]?.push(figures);
+          if (failed.has(target)) continue;
+          try {
+            const figures = await load.measure(target, { round, durationMs: effort.seconds * 1_000 });
+            if (round >= effort.warmUpRounds) runs[targets.indexOf(target)]?.push(figures);
+          } catch (error) {
+            console.error(`${name} failed on ${target.variant.name}: ${errorMessageOf(error)}`);
+            failed.add(target);
+            process.exitCode = 1;
+          }
         }
       }
       if (start === effort.starts) for (const cells of tabulate(name, runs)) console.log(formatRow(cells));
