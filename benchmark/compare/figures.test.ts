@@ -31,3 +31,11 @@ test('loads are ranked by the ratio of their first figure to the last variant, t
     ],
   );
 });
+
+test('a load that failed on a variant has no ratio, and one that failed on all has no rank', () => {
+  const rows = rank([
+    { name: 'on all', runs: [[], []] },
+    { name: 'on one', runs: [[{ µs: 5 }], []] },
+  ]);
+  assert.deepEqual(rows, [['on one', 'µs', '5', '–', '–']]);
+});

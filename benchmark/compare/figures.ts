@@ -26,6 +26,7 @@ export function rank(
 ): string[][] {
   const firstFigure = (figures: Figures | undefined): number => Object.values(figures ?? {})[0] ?? NaN;
   return loads
+    .filter(({ runs }) => runs.some((rounds) => rounds.length > 0))
     .map(({ name, runs }) => {
       const ratios = runs[0]?.map((own, round) => firstFigure(own) / firstFigure(runs.at(-1)?.[round]));
       return { ratio: computeSpread(ratios ?? [])?.median ?? 0, cells: tabulate(name, runs)[0] ?? [] };
