@@ -184,10 +184,10 @@ describe('replicas converge without hints and without reads', () => {
       second_.disk.corrupt(log, text, 0xff);
       assert.equal(await cluster.startAll(10 * second), true);
       assert.equal(causeOf(second_), 'damaged');
-      assert.equal(
-        await cluster.waitUntil(() => areInSync(harness) && causeOf(second_) === false, 20 * second),
-        true,
-      );
+      // The node counts this event once its checkpoint no longer records the loss.
+      const isRestored = (): boolean => apiOf(second_).counters()['evidence.restored'] === 1;
+      assert.equal(await cluster.waitUntil(() => areInSync(harness) && isRestored(), 20 * second), true);
+      assert.equal(causeOf(second_), false);
       kill(second_);
       assert.equal(await cluster.startAll(10 * second), true);
       assert.equal(causeOf(second_), false, 'a restart does not forget that all is well again');
