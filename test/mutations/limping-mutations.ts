@@ -14,6 +14,14 @@ export const limpingMutations: readonly Mutation[] = [
     tests,
   },
   {
+    name: 'limping-no-vote-after-an-outage',
+    guarantee: 'the end of an outage of the whole network makes no node step down',
+    file: 'src/node/master/limp-watchdog.ts',
+    find: 'nowMs - this.#outageEndMs >= lagWindowMs',
+    replace: 'true',
+    tests,
+  },
+  {
     name: 'limping-counts-later-heartbeats',
     guarantee: 'the reply to an old heartbeat does not delay a step-down',
     file: 'src/node/peers/liveness/peer-lag.ts',

@@ -266,17 +266,24 @@ test('a moment of load does not protect a node that then limps without load', ()
     assert.deepEqual(listMasters(nodes), ['n2']);
   }));
 
+function assertNoStepDownAfterOutage(seconds: number, seed: number): Promise<void> {
+  return withMasterN1({ seed }, async (harness) => {
+    const { cluster, nodes, world } = harness;
+    for (const from of nodes)
+      for (const to of nodes) if (from !== to) cluster.network.block(from.id, to.id, 'hold');
+    await world.sleep(seconds * second);
+    cluster.network.heal();
+    await world.sleep(12 * second);
+    assert.equal(countStepDowns(harness), 0, `after ${seconds} s, with seed ${seed}`);
+  });
+}
+
 test('an outage of the whole network makes no node step down when it ends', async () => {
-  for (const seconds of [1.8, 2.2, 3, 8]) {
-    await withMasterN1({}, async ({ cluster, nodes, world }) => {
-      for (const from of nodes)
-        for (const to of nodes) if (from !== to) cluster.network.block(from.id, to.id, 'hold');
-      await world.sleep(seconds * second);
-      cluster.network.heal();
-      await world.sleep(8 * second);
-      assert.equal(world.coverage.read('node.limping'), 0, `after ${seconds} s`);
-    });
-  }
+  for (const seconds of [1.8, 2.2, 3, 8]) await assertNoStepDownAfterOutage(seconds, 5);
+});
+
+test('no node steps down if an outage has lasted just long enough for some peers to lag [slow]', async () => {
+  for (let seed = 1; seed <= 40; seed++) await assertNoStepDownAfterOutage(3, seed);
 });
 
 test('a limping node returns at once if it is not redundant', () =>

@@ -41,6 +41,8 @@ export interface LimpView {
   /** All other members. */
   readonly peers: readonly MemberLag[];
   readonly isQuorum: IsQuorum;
+  /** How long a late round trip counts against a peer. */
+  readonly lagWindowMs: number;
 }
 
 export class LimpWatchdog {
@@ -58,6 +60,9 @@ export class LimpWatchdog {
   #probationMs = probationMs.min;
   #probationStartMs = -Infinity;
   #returnedAtMs = -Infinity;
+  /** Whether a quorum was up at the last judgment; undefined until one has been. */
+  #hadLiveQuorum: boolean | undefined;
+  #outageEndMs = -Infinity;
 
   constructor(options: { readonly cpuMeter: CpuMeter; readonly observer: Pick<Observer, 'log' | 'count'> }) {
     this.#cpuMeter = options.cpuMeter;
@@ -101,7 +106,7 @@ export class LimpWatchdog {
   }
 
   /** Called at each heartbeat, and whenever a peer has replied or gone down. */
-  judge({ self, peers, isQuorum }: LimpView, nowMs: number): void {
+  judge({ self, peers, isQuorum, lagWindowMs }: LimpView, nowMs: number): void {
     const isBusy = this.#heartbeatsSinceBusy < busyHeartbeats;
     const own = {
       ...self,
@@ -113,7 +118,12 @@ export class LimpWatchdog {
       wasBusy: isBusy,
     };
     const observed = [{ ...own, report: undefined }, ...peers];
-    const laggingNode = castVote(self.node, observed, isQuorum);
+    const hasLiveQuorum = isQuorum(observed.filter(({ isUp }) => isUp));
+    if (this.#hadLiveQuorum === false) this.#outageEndMs = nowMs;
+    if (hasLiveQuorum || this.#hadLiveQuorum !== undefined) this.#hadLiveQuorum = hasLiveQuorum;
+    // After an outage, the links recover one by one, and the peer behind the last one only seems to lag.
+    const mayVote = nowMs - this.#outageEndMs >= lagWindowMs;
+    const laggingNode = mayVote ? castVote(self.node, observed, isQuorum) : undefined;
     const hasResponsiveQuorum = isQuorum(observed.filter(({ isUp, isResponsive }) => isUp && isResponsive));
     const report = { isBusy, hasResponsiveQuorum, isLimping: false, ...(laggingNode && { laggingNode }) };
     // A peer's death may be what has just ended the responsive quorum.
@@ -141,7 +151,7 @@ export class LimpWatchdog {
     if (sign !== undefined || !(hasResponsiveQuorum || isBusy)) this.#probationStartMs = nowMs;
 
     // A member without a quorum is unhealthy anyway, and knows nothing of the others.
-    if ((sign ?? this.#reason) !== undefined && isQuorum(liveMembers)) {
+    if ((sign ?? this.#reason) !== undefined && hasLiveQuorum) {
       // Over a bad link, a healthy peer may seem down. Then its last report counts.
       const maybeLive = members.filter(({ id }) => !this.#deadPeers.includes(id));
       const mayStepDown = isRedundant(self.node, maybeLive, isQuorum);

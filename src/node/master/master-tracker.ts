@@ -91,7 +91,10 @@ interface MasterTrackerDependencies {
   readonly heartbeat: Pick<Heartbeat, 'announce'>;
   readonly diskWatchdog: Pick<DiskWatchdog, 'state' | 'onHeartbeat'>;
   readonly limpWatchdog: LimpWatchdog;
-  readonly lag: Pick<PeerLag, 'isLagging' | 'isResponsive' | 'isTimingOut' | 'isDeaf' | 'wasBusy'>;
+  readonly lag: Pick<
+    PeerLag,
+    'windowMs' | 'isLagging' | 'isResponsive' | 'isTimingOut' | 'isDeaf' | 'wasBusy'
+  >;
   /** Whether the node has left an epoch, and has yet to store the cluster record of the next. */
   readonly isSwitchingEpoch: boolean;
   readonly record: Pick<ClusterRecord, 'regions'>;
@@ -403,7 +406,7 @@ export class MasterTracker implements MasterApi {
       });
     const isQuorum: IsQuorum = (quorum) => this.#reachesQuorum(quorum.map(({ id }) => id));
     const own = { id: self, node: this.#localNodeId, canTakeOver: canTakeOver(this.#localView) };
-    limpWatchdog.judge({ self: own, peers, isQuorum }, nowMs);
+    limpWatchdog.judge({ self: own, peers, isQuorum, lagWindowMs: lag.windowMs }, nowMs);
   }
 
   /** Whether this node, or any peer that is up, reports this node as the master. */

@@ -47,12 +47,12 @@ export class PeerLag {
   /** The number of strikes from which a peer lags: 4 by default. */
   readonly #strikesMin: number;
   /** How long a strike counts. A peer lags if it is late for a third of this time, so two short outages add up. */
-  readonly #windowMs: number;
+  readonly windowMs: number;
 
   constructor(timing: Pick<Timing, 'heartbeatMs' | 'peerDownAfterMs'>) {
     const { heartbeatMs, peerDownAfterMs } = (this.#timing = timing);
     this.#strikesMin = Math.max(4, Math.floor((peerDownAfterMs - lateLimit.ms) / heartbeatMs) + 2);
-    this.#windowMs = 3 * this.#strikesMin * heartbeatMs;
+    this.windowMs = 3 * this.#strikesMin * heartbeatMs;
   }
 
   /** Forgets the nodes that are not in this list. */
@@ -186,7 +186,7 @@ export class PeerLag {
   wasBusy(peer: NodeId, nowMs: number): boolean {
     const state = this.#peers.get(peer);
     if (state === undefined) return false;
-    return nowMs - state.busyAtMs < this.#windowMs && state.idleStrikes.length < this.#strikesMin;
+    return nowMs - state.busyAtMs < this.windowMs && state.idleStrikes.length < this.#strikesMin;
   }
 
   #judgeHeartbeat(state: PeerState, sentAtMs: number, latencyMs: number): void {
@@ -197,7 +197,7 @@ export class PeerLag {
 
   #expireStrikes({ lateStrikes, slowStrikes }: PeerState, nowMs: number): void {
     for (const strikes of [lateStrikes, slowStrikes])
-      while ((strikes[0] ?? Infinity) < nowMs - this.#windowMs) strikes.shift();
+      while ((strikes[0] ?? Infinity) < nowMs - this.windowMs) strikes.shift();
   }
 
   #addStrike(strikes: number[], sentAtMs: number): void {
