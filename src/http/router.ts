@@ -299,7 +299,7 @@ export class Router {
 
 /** Whether a route is an administrative action on the store or the cluster. Such requests are logged with their user and address. */
 function isAudited({ name }: Route, body: unknown): boolean {
-  // A backup polls with this request, which changes nothing. It would use up its user's entries within seconds.
+  // A backup polls with this request, which pauses and copies nothing. It would use up its user's entries within seconds.
   if (name === 'POST /debug/backup/moment' && isDeepStrictEqual(body, { to: 'meet' })) return false;
   return /^(POST|DELETE) \/(debug|cluster)\//.test(name);
 }

@@ -22,6 +22,14 @@ export const limpingMutations: readonly Mutation[] = [
     tests,
   },
   {
+    name: 'limping-reset-is-no-outage',
+    guarantee: 'a voter whose connections are reset keeps voting against a limping node',
+    file: 'src/node/master/limp-watchdog.ts',
+    find: 'nowMs - this.#quorumLostAtMs >= heartbeatMs',
+    replace: 'nowMs >= this.#quorumLostAtMs',
+    tests,
+  },
+  {
     name: 'limping-counts-later-heartbeats',
     guarantee: 'the reply to an old heartbeat does not delay a step-down',
     file: 'src/node/peers/liveness/peer-lag.ts',

@@ -266,14 +266,16 @@ test('a moment of load does not protect a node that then limps without load', ()
     assert.deepEqual(listMasters(nodes), ['n2']);
   }));
 
+async function cutAllLinks({ cluster, nodes, world }: SimHarness, seconds: number): Promise<void> {
+  for (const [from, to] of listLinks(nodes)) if (from !== to) cluster.network.block(from.id, to.id, 'hold');
+  await world.sleep(seconds * second);
+  cluster.network.heal();
+}
+
 function assertNoStepDownAfterOutage(seconds: number, seed: number): Promise<void> {
   return withMasterN1({ seed }, async (harness) => {
-    const { cluster, nodes, world } = harness;
-    for (const from of nodes)
-      for (const to of nodes) if (from !== to) cluster.network.block(from.id, to.id, 'hold');
-    await world.sleep(seconds * second);
-    cluster.network.heal();
-    await world.sleep(12 * second);
+    await cutAllLinks(harness, seconds);
+    await harness.world.sleep(12 * second);
     assert.equal(countStepDowns(harness), 0, `after ${seconds} s, with seed ${seed}`);
   });
 }
@@ -285,6 +287,28 @@ test('an outage of the whole network makes no node step down when it ends', asyn
 test('no node steps down if an outage has lasted just long enough for some peers to lag [slow]', async () => {
   for (let seed = 1; seed <= 40; seed++) await assertNoStepDownAfterOutage(3, seed);
 });
+
+test('a limping master steps down once, although the connections of a voter are reset again and again', () =>
+  withMasterN1({}, async (harness) => {
+    const { cluster, nodes, world } = harness;
+    const trouble = afflict(harness, nodes[0], sicknesses['limping-cpu'], 21);
+    for (let count = 0; count < 4; count++) {
+      for (const peer of nodes.slice(0, 2)) cluster.network.reset(peer.id, nodes[2].id);
+      await world.sleep(5 * second);
+      assert.ok(!listMasters(nodes.slice(1)).includes(nodes[0].id), `after ${count + 1} resets`);
+    }
+    await trouble;
+    assert.equal(countStepDowns(harness), 1);
+  }));
+
+test('the nodes vote again after an outage of the whole network', () =>
+  withMasterN1({}, async (harness) => {
+    await cutAllLinks(harness, 3);
+    await harness.world.sleep(8 * second);
+    harness.slowDown(1, 600);
+    await harness.world.sleep(4 * second);
+    assert.match(harness.node(1).master.unhealthyReason() ?? '', /limping: most of its peers/);
+  }));
 
 test('a limping node returns at once if it is not redundant', () =>
   withMasterN1({}, async (harness) => {

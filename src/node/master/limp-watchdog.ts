@@ -41,6 +41,7 @@ export interface LimpView {
   /** All other members. */
   readonly peers: readonly MemberLag[];
   readonly isQuorum: IsQuorum;
+  readonly heartbeatMs: number;
   /** How long a late round trip counts against a peer. */
   readonly lagWindowMs: number;
 }
@@ -60,8 +61,9 @@ export class LimpWatchdog {
   #probationMs = probationMs.min;
   #probationStartMs = -Infinity;
   #returnedAtMs = -Infinity;
-  /** Whether a quorum was up at the last judgment; undefined until one has been. */
-  #hadLiveQuorum: boolean | undefined;
+  #hadLiveQuorum = false;
+  /** `Infinity` while a quorum is up, and before the first one. */
+  #quorumLostAtMs = Infinity;
   #outageEndMs = -Infinity;
 
   constructor(options: { readonly cpuMeter: CpuMeter; readonly observer: Pick<Observer, 'log' | 'count'> }) {
@@ -106,7 +108,7 @@ export class LimpWatchdog {
   }
 
   /** Called at each heartbeat, and whenever a peer has replied or gone down. */
-  judge({ self, peers, isQuorum, lagWindowMs }: LimpView, nowMs: number): void {
+  judge({ self, peers, isQuorum, heartbeatMs, lagWindowMs }: LimpView, nowMs: number): void {
     const isBusy = this.#heartbeatsSinceBusy < busyHeartbeats;
     const own = {
       ...self,
@@ -119,8 +121,10 @@ export class LimpWatchdog {
     };
     const observed = [{ ...own, report: undefined }, ...peers];
     const hasLiveQuorum = isQuorum(observed.filter(({ isUp }) => isUp));
-    if (this.#hadLiveQuorum === false) this.#outageEndMs = nowMs;
-    if (hasLiveQuorum || this.#hadLiveQuorum !== undefined) this.#hadLiveQuorum = hasLiveQuorum;
+    // A connection that is only reset causes no late round trips, and must not protect a node that limps.
+    if (nowMs - this.#quorumLostAtMs >= heartbeatMs) this.#outageEndMs = nowMs;
+    if (hasLiveQuorum !== this.#hadLiveQuorum) this.#quorumLostAtMs = hasLiveQuorum ? Infinity : nowMs;
+    this.#hadLiveQuorum = hasLiveQuorum;
     // After an outage, the links recover one by one, and the peer behind the last one only seems to lag.
     const mayVote = nowMs - this.#outageEndMs >= lagWindowMs;
     const laggingNode = mayVote ? castVote(self.node, observed, isQuorum) : undefined;

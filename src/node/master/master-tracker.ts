@@ -406,7 +406,8 @@ export class MasterTracker implements MasterApi {
       });
     const isQuorum: IsQuorum = (quorum) => this.#reachesQuorum(quorum.map(({ id }) => id));
     const own = { id: self, node: this.#localNodeId, canTakeOver: canTakeOver(this.#localView) };
-    limpWatchdog.judge({ self: own, peers, isQuorum, lagWindowMs: lag.windowMs }, nowMs);
+    const { heartbeatMs } = epoch.config.timing;
+    limpWatchdog.judge({ self: own, peers, isQuorum, heartbeatMs, lagWindowMs: lag.windowMs }, nowMs);
   }
 
   /** Whether this node, or any peer that is up, reports this node as the master. */
