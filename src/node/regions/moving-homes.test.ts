@@ -5,7 +5,13 @@ import { describe, test } from 'node:test';
 
 import type { NodeId } from '../../core/config.ts';
 import { bytes } from '../../../test/support/node/sim-harness.ts';
-import { areInSync, first, withTwoRegions, second } from '../../../test/support/sim/two-regions.ts';
+import {
+  areInSync,
+  first,
+  isReadyToMove,
+  withTwoRegions,
+  second,
+} from '../../../test/support/sim/two-regions.ts';
 import type { SimCluster } from '../../sim/sim-cluster.ts';
 import type { NodeApi } from '../node-api.ts';
 import type { UpdateOutcome } from '../requests/api/update-request.ts';
@@ -59,7 +65,7 @@ describe('a home region', () => {
     withTwoRegions({}, async (regions) => {
       const { eu, us, until, world } = regions;
       await regions.join();
-      await until(() => areInSync(regions));
+      await until(() => areInSync(regions) && isReadyToMove(eu));
       assert.equal(await sumIn(eu), 1);
       const { regions: api } = first(eu).members;
       await api.moveKeys(new Map([['order:', 'us']]));

@@ -9,6 +9,7 @@ import { linked, reconcile, takeOver, type Ask } from '../../../test/support/sim
 import {
   areInSync,
   first,
+  isReadyToMove,
   withTwoRegions,
   second,
   type TwoRegions,
@@ -395,6 +396,7 @@ test('a planned move that the link interrupted does not hold up the failover of 
   withTwoRegions({}, async (regions) => {
     const { eu, us, until } = regions;
     const ask = await linked(regions);
+    await until(() => isReadyToMove(eu));
     await first(eu).members.regions.moveKeys(new Map([['cart:', 'us']]));
     await until(() => first(us).members.record.regions?.homes !== undefined);
     regions.partition();
@@ -411,6 +413,7 @@ test('a region hands over one prefix while it has yet to fetch another, after a 
     const ask = await linked(regions);
     const move = (from: SimCluster, prefix: string, home: string): Promise<unknown> =>
       first(from).members.regions.moveKeys(new Map([[prefix, home]]));
+    await until(() => isReadyToMove(eu));
     await move(eu, 'us-', 'us');
     await until(() => isOpen(eu, 'us-'));
     regions.partition();

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import type { NodeConfig, Timing } from '../../../src/core/config.ts';
 import { defaultTiming } from '../../../src/core/config.ts';
 import { equalHashes } from '../../../src/core/merkle/range-hash.ts';
+import { regionLimits } from '../../../src/node/base/region-limits.ts';
 import type { NodeApi } from '../../../src/node/node-api.ts';
 import { inMacrotask } from '../../../src/sim/kernel/drain.ts';
 import { runWorld, type World } from '../../../src/sim/kernel/simulation.ts';
@@ -104,6 +105,13 @@ export async function writeAll(node: NodeApi, value = someValue): Promise<void> 
   for (let index = 0; index < keys; index++) {
     assert.equal((await node.put({ key: keyOf(index), value })).kind, 'stored');
   }
+}
+
+/** Whether the first node of a region has heard that the other region has caught up. Until then, it refuses to move keys there. */
+export function isReadyToMove(from: SimCluster): boolean {
+  return first(from)
+    .members.regions.status()
+    .every(({ isAuthoritative, lag }) => isAuthoritative && (lag?.ms ?? Infinity) < regionLimits.lagMsMax);
 }
 
 /** Whether all replicas in both regions are in sync. */
