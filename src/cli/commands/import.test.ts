@@ -96,7 +96,6 @@ test("an append-only file replaces no key or library either, but an export's com
 });
 
 test('an import keeps to its scope, and refuses what it cannot keep to it [slow]', async (t) => {
-  const { redis, run } = await setUpImport(t);
   const aof = (commands: string): Buffer =>
     Buffer.concat([
       snapshot(['a', 'b'], Date.UTC(2200)),
@@ -117,7 +116,8 @@ test('an import keeps to its scope, and refuses what it cannot keep to it [slow]
     ['--db 0', Buffer.from('SET a 1\n'), '', /plain file of commands/],
     ['--db 0', multibulk('SET', 'a', '1'), '', /plain file of commands/],
   ] as const) {
-    await redis.node.records.reset();
+    // Each case needs its own node, since a transaction rewrites its keys after the reply.
+    const { redis, run } = await setUpImport(t);
     const { code, stderr } = await run(scope.split(' '), input);
     assert.match(stderr, message);
     // A transaction leaves a tombstone in a missing key that it has only read.
