@@ -113,6 +113,14 @@ export const joinedKeyMutations: readonly Mutation[] = [
     tests: ['src/node/transactions/deferred-intents.test.ts'],
   },
   {
+    name: 'urgent-intents-take-no-turn',
+    guarantee: 'a node that does not store a queue gets as many of its jobs as a replica does',
+    file: 'src/node/transactions/deferred-intents.ts',
+    find: 'contended.length <= replicaLimits.singleRewritesMax ? contended : []',
+    replace: 'contended.slice(0, 0)',
+    tests: ['test/simulation/joint-leases.test.ts'],
+  },
+  {
     name: 'turns-end-with-joined-rounds',
     guarantee: 'a node does not reuse a lease after other keys have joined its round',
     file: batchRounds,

@@ -7,6 +7,8 @@ import { baseLevel } from '../../src/core/cluster/cluster-level.ts';
 import { encodeRecord } from '../../src/core/record/record.ts';
 import { murmur3 } from '../../src/core/ring/partitioner.ts';
 import { sleep, type Clock } from '../../src/ports/clock.ts';
+import { JobQueueWorkload } from '../../src/sim/clients/job-queue-workload.ts';
+import { SimRedis } from '../../src/sim/clients/sim-redis.ts';
 import { SimRandom } from '../../src/sim/kernel/sim-random.ts';
 import { withOverrides } from '../../src/sim/with-overrides.ts';
 import type { Store } from '../../src/storage/store.ts';
@@ -76,6 +78,24 @@ test('on five distant nodes, writers of overlapping keys neither deadlock nor st
       counts.every((count) => count >= 5),
       counts.join(),
     );
+  }));
+
+test('on five nodes, the workers of a queue get equal shares of its jobs, whether or not their node stores it [slow]', () =>
+  withCountedCluster({ nodes: 5 }, async ({ world, cluster: { nodes } }) => {
+    const redis = new SimRedis(world);
+    const queue = new JobQueueWorkload({
+      world,
+      redis,
+      nodes,
+      declaredKeyCount: 1,
+      sharesConnections: false,
+    });
+    const load = { clientCount: 15, requestCount: 15 * 12 };
+    await queue.send('add', load);
+    await queue.send('take', load);
+    const takes = queue.requests.filter(({ kind, jobId }) => kind === 'take' && jobId !== undefined);
+    const counts = [...Map.groupBy(takes, ({ client }) => client).values()].map(({ length }) => length);
+    assert.ok(counts.length === 15 && counts.every((count) => count >= 10), counts.join());
   }));
 
 const heldAtBaseLevel = { foundingLevel: baseLevel, upgrade: 'manual' } as const;

@@ -9,7 +9,7 @@ import { toNamedKey, type NamedKey } from '../consensus/pending-update.ts';
 import { replicaLimits } from '../base/replica-limits.ts';
 import { DeferredIntents } from './deferred-intents.ts';
 
-const { intentDeferralMs, intentDeferralMsMax } = replicaLimits;
+const { intentDeferralMs, intentDeferralMsMax, singleRewritesMax } = replicaLimits;
 const toKey = (name: string): NamedKey => toNamedKey(bytes(name), murmur3);
 const toDot = (wallMs: number): Dot => ({ wallMs, counter: 0, actor: 'n1.a' });
 
@@ -20,8 +20,8 @@ class Coordinator {
   readonly busyNames = new Set(['busy', 'contended']);
   readonly intents = new DeferredIntents({
     clock: this.clock,
-    isUrgent: ({ name }) => name === 'urgent',
-    isContended: ({ name }) => name === 'contended',
+    isUrgent: ({ name }) => name.includes('urgent'),
+    isContended: ({ name }) => name.includes('contended'),
     isBusy: ({ name }) => this.busyNames.has(name),
     rewrite: (keys) => {
       this.rewrites.push(keys.map(({ name }) => name).join(' '));
@@ -47,6 +47,19 @@ test('intents are rewritten later and together, urgent ones at once, and those o
   node.advance(intentDeferralMsMax);
   assert.deepEqual(node.rewrites, ['urgent', 'a b', 'busy']);
   assert.deepEqual(await results, [true, true]);
+});
+
+test('urgent intents of contended keys are rewritten one by one, unless they are many', () => {
+  const node = new Coordinator();
+  void node.commit('urgent-1 urgent-contended-1 urgent-2 urgent-contended-2', 1);
+  assert.deepEqual(node.rewrites.splice(0), [
+    'urgent-contended-1',
+    'urgent-contended-2',
+    'urgent-1 urgent-2',
+  ]);
+  const names = Array.from({ length: singleRewritesMax + 1 }, (_, index) => `urgent-contended-${index}`);
+  void node.commit(names.join(' '), 2);
+  assert.deepEqual(node.rewrites, [names.join(' ')]);
 });
 
 test('no intent of a transaction is rewritten while a contended key of it has an update in flight', () => {

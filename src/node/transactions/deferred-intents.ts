@@ -59,7 +59,7 @@ export class DeferredIntents {
         if (this.#intents.has(key.name) || this.#options.isUrgent(key)) urgent.push(intent);
         else this.#intents.set(key.name, intent);
       }
-      void this.#rewrite(urgent);
+      this.#rewriteUrgent(urgent);
       this.#schedule();
     });
   }
@@ -92,6 +92,17 @@ export class DeferredIntents {
       this.#isScheduled = false;
       this.#schedule();
     });
+  }
+
+  /**
+   * A joint rewrite runs alone, so for contended keys it takes one of this node's turns, and the queued updates wait for the next. The
+   * rewrite of a single key shares their round. But it needs a lease of its own, which is too expensive for many keys.
+   */
+  #rewriteUrgent(intents: readonly Intent[]): void {
+    const contended = intents.filter(({ key }) => this.#options.isContended(key));
+    const singles = contended.length <= replicaLimits.singleRewritesMax ? contended : [];
+    for (const intent of singles) void this.#rewrite([intent]);
+    void this.#rewrite(intents.filter((intent) => !singles.includes(intent)));
   }
 
   /** One unavailable key fails a joint rewrite. Its keys are then rewritten singly. */
