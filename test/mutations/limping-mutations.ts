@@ -25,8 +25,8 @@ export const limpingMutations: readonly Mutation[] = [
     name: 'limping-reset-is-no-outage',
     guarantee: 'a voter whose connections are reset keeps voting against a limping node',
     file: 'src/node/master/limp-watchdog.ts',
-    find: 'nowMs - this.#quorumLostAtMs >= heartbeatMs',
-    replace: 'nowMs >= this.#quorumLostAtMs',
+    find: '!isUp && isConnected && !isResponsive',
+    replace: '!isUp && !isResponsive',
     tests,
   },
   {

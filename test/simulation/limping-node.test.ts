@@ -285,7 +285,8 @@ test('an outage of the whole network makes no node step down when it ends', asyn
 });
 
 test('no node steps down if an outage has lasted just long enough for some peers to lag [slow]', async () => {
-  for (let seed = 1; seed <= 40; seed++) await assertNoStepDownAfterOutage(3, seed);
+  for (const seconds of [2.4, 3])
+    for (let seed = 1; seed <= 40; seed++) await assertNoStepDownAfterOutage(seconds, seed);
 });
 
 test('a limping master steps down once, although the connections of a voter are reset again and again', () =>
@@ -299,6 +300,24 @@ test('a limping master steps down once, although the connections of a voter are 
     }
     await trouble;
     assert.equal(countStepDowns(harness), 1);
+  }));
+
+test('a limping master is replaced, although a voter is disconnected for a moment again and again', () =>
+  withMasterN1({}, async (harness) => {
+    const { cluster, nodes, world } = harness;
+    const [voter, others] = [nodes[2].id, [nodes[0].id, nodes[1].id]];
+    const trouble = afflict(harness, nodes[0], sicknesses['limping-cpu'], 17);
+    // The first gap comes when the master is already slow, but has not been voted out.
+    await world.sleep(1.5 * second);
+    for (let count = 0; count < 3; count++) {
+      cluster.network.partition([voter], others, 'hold');
+      for (const peer of others) cluster.network.reset(peer, voter);
+      await world.sleep(0.7 * second);
+      cluster.network.rejoin([voter], others);
+      await world.sleep(4.3 * second);
+      assert.ok(!listMasters(nodes.slice(1)).includes(nodes[0].id), `after ${count + 1} gaps`);
+    }
+    await trouble;
   }));
 
 test('the nodes vote again after an outage of the whole network', () =>

@@ -15,6 +15,7 @@ function createWorkers(votes: string): readonly MemberLag[] {
       isResponsive: true,
       isTimingOut: false,
       isDeaf: false,
+      isConnected: true,
       wasBusy: false,
       canTakeOver: true,
       report: {

@@ -15,7 +15,8 @@ export interface MemberLag {
   /** The member's node. It differs from `id` only for a worker. */
   readonly node: NodeId;
   readonly isUp: boolean;
-  /** The next five fields are those of `PeerLag`. */
+  /** The next six fields are those of `PeerLag`. */
+  readonly isConnected: boolean;
   readonly isLagging: boolean;
   readonly isResponsive: boolean;
   readonly isTimingOut: boolean;

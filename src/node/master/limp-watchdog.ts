@@ -41,7 +41,6 @@ export interface LimpView {
   /** All other members. */
   readonly peers: readonly MemberLag[];
   readonly isQuorum: IsQuorum;
-  readonly heartbeatMs: number;
   /** How long a late round trip counts against a peer. */
   readonly lagWindowMs: number;
 }
@@ -61,9 +60,7 @@ export class LimpWatchdog {
   #probationMs = probationMs.min;
   #probationStartMs = -Infinity;
   #returnedAtMs = -Infinity;
-  #hadLiveQuorum = false;
-  /** `Infinity` while a quorum is up, and before the first one. */
-  #quorumLostAtMs = Infinity;
+  #isInOutage = false;
   #outageEndMs = -Infinity;
 
   constructor(options: { readonly cpuMeter: CpuMeter; readonly observer: Pick<Observer, 'log' | 'count'> }) {
@@ -108,11 +105,12 @@ export class LimpWatchdog {
   }
 
   /** Called at each heartbeat, and whenever a peer has replied or gone down. */
-  judge({ self, peers, isQuorum, heartbeatMs, lagWindowMs }: LimpView, nowMs: number): void {
+  judge({ self, peers, isQuorum, lagWindowMs }: LimpView, nowMs: number): void {
     const isBusy = this.#heartbeatsSinceBusy < busyHeartbeats;
     const own = {
       ...self,
       isUp: true,
+      isConnected: true,
       isLagging: false,
       isResponsive: true,
       isTimingOut: false,
@@ -121,10 +119,10 @@ export class LimpWatchdog {
     };
     const observed = [{ ...own, report: undefined }, ...peers];
     const hasLiveQuorum = isQuorum(observed.filter(({ isUp }) => isUp));
-    // A connection that is only reset causes no late round trips, and must not protect a node that limps.
-    if (nowMs - this.#quorumLostAtMs >= heartbeatMs) this.#outageEndMs = nowMs;
-    if (hasLiveQuorum !== this.#hadLiveQuorum) this.#quorumLostAtMs = hasLiveQuorum ? Infinity : nowMs;
-    this.#hadLiveQuorum = hasLiveQuorum;
+    // An outage starts with silence. A closed connection causes no late round trips, and must not protect a node that limps.
+    this.#isInOutage ||= !hasLiveQuorum && peers.some(isSilent);
+    if (this.#isInOutage) this.#outageEndMs = nowMs;
+    if (hasLiveQuorum) this.#isInOutage = false;
     // After an outage, the links recover one by one, and the peer behind the last one only seems to lag.
     const mayVote = nowMs - this.#outageEndMs >= lagWindowMs;
     const laggingNode = mayVote ? castVote(self.node, observed, isQuorum) : undefined;
@@ -184,4 +182,8 @@ export class LimpWatchdog {
     this.#returnedAtMs = nowMs;
     this.#observer.log('info', 'node.recovered', `this node accepts clients again, because ${cause}`);
   }
+}
+
+function isSilent({ isUp, isConnected, isResponsive }: MemberLag): boolean {
+  return !isUp && isConnected && !isResponsive;
 }

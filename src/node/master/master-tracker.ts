@@ -93,7 +93,7 @@ interface MasterTrackerDependencies {
   readonly limpWatchdog: LimpWatchdog;
   readonly lag: Pick<
     PeerLag,
-    'windowMs' | 'isLagging' | 'isResponsive' | 'isTimingOut' | 'isDeaf' | 'wasBusy'
+    'windowMs' | 'isConnected' | 'isLagging' | 'isResponsive' | 'isTimingOut' | 'isDeaf' | 'wasBusy'
   >;
   /** Whether the node has left an epoch, and has yet to store the cluster record of the next. */
   readonly isSwitchingEpoch: boolean;
@@ -395,6 +395,7 @@ export class MasterTracker implements MasterApi {
           id,
           node,
           isUp: this.#liveViews.has(id),
+          isConnected: lag.isConnected(id),
           isLagging: lag.isLagging(id),
           isResponsive: lag.isResponsive(id),
           isTimingOut: lag.isTimingOut(id, nowMs),
@@ -406,8 +407,7 @@ export class MasterTracker implements MasterApi {
       });
     const isQuorum: IsQuorum = (quorum) => this.#reachesQuorum(quorum.map(({ id }) => id));
     const own = { id: self, node: this.#localNodeId, canTakeOver: canTakeOver(this.#localView) };
-    const { heartbeatMs } = epoch.config.timing;
-    limpWatchdog.judge({ self: own, peers, isQuorum, heartbeatMs, lagWindowMs: lag.windowMs }, nowMs);
+    limpWatchdog.judge({ self: own, peers, isQuorum, lagWindowMs: lag.windowMs }, nowMs);
   }
 
   /** Whether this node, or any peer that is up, reports this node as the master. */

@@ -151,6 +151,10 @@ export class PeerLag {
     return (state.lateStrikes.at(-1) ?? -Infinity) < sinceMs;
   }
 
+  isConnected(peer: NodeId): boolean {
+    return this.#peers.get(peer)?.isConnected === true;
+  }
+
   isLagging(peer: NodeId): boolean {
     return (this.#peers.get(peer)?.lateStrikes.length ?? 0) >= this.#strikesMin;
   }
