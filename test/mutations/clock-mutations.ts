@@ -135,7 +135,7 @@ export const clockMutations: readonly Mutation[] = [
     file: 'src/node/updates/batch-rounds.ts',
     find: '!nodeContext.nodeClock.hasPeerReading && quorums.prepare > 1',
     replace: 'false',
-    tests: ofSetBack,
+    tests: ['src/node/updates/batch-rounds.test.ts'],
   },
   {
     name: 'floor-behind-wall-clock',

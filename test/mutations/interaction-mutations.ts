@@ -16,7 +16,7 @@ export const interactionMutations: readonly Mutation[] = [
     file: 'src/node/consensus/promise-sweep.ts',
     find: 'first = last && nextToken(last.token);',
     replace: 'first = undefined;',
-    tests: ['src/node/members/removal-under-updates.test.ts'],
+    tests: ['src/node/consensus/promise-sweep.test.ts'],
   },
   {
     name: 'no-promises-that-block-a-move',

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { id, until } from '../../../test/support/node/membership-helpers.ts';
-import { keyOf, withSimCluster } from '../../../test/support/node/sim-harness.ts';
+import { keyOf, kill, withSimCluster } from '../../../test/support/node/sim-harness.ts';
 import { crc32 } from '../../core/bytes/crc32.ts';
 import { StoreError } from '../../core/errors.ts';
 import { encodeRecord } from '../../core/record/record.ts';
@@ -44,6 +44,19 @@ test('the promises that an overload leaves behind are cleared together, also if 
     assert.equal(node(1).counters()['agreement.claims-abandoned'], undefined);
     await world.sleep(15_000_000);
     assert.deepEqual(await store.storedPromises(1), []);
+  }));
+
+test('the promises of keys that a node does not store are deleted, however many others lack a quorum [slow]', () =>
+  withSimCluster({ nodes: 5 }, async ({ node, nodes, world }) => {
+    const dot = { wallMs: node(1).wallNow(), counter: 0, actor: 'n9.gone' };
+    const store = nodes[0].store ?? assert.fail();
+    const keys = Array.from({ length: 4 * replicaLimits.promisesPerBatch }, (_, index) => keyOf(index));
+    const ownKeys = keys.filter((key) => node(1).placementOf(key).owners.includes(id(1)));
+    assert.ok(ownKeys.length > replicaLimits.promisesPerBatch && ownKeys.length < keys.length);
+    for (const peer of nodes.slice(1)) kill(peer);
+    await store.prepare(keys.map((key) => encodeRecord({ key, dot }, crc32, murmur3)));
+    await world.sleep(10_000_000);
+    assert.equal((await store.storedPromises(keys.length)).length, ownKeys.length);
   }));
 
 test('the cluster record changes immediately, even while a replica fails to clear a promise', () => {

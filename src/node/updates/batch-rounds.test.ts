@@ -21,13 +21,14 @@ interface ContendedQueues {
   readonly countAfterTick: () => Promise<{ rounds: number; leases: number }>;
 }
 
-function createContendedQueues({ mock }: TestContext): ContendedQueues {
+function createContendedQueues({ mock }: TestContext, nodeClock = { hasPeerReading: true }): ContendedQueues {
   const clock = new ManualClock();
   const rounds = mock.method(Round.prototype, 'start', () => Promise.resolve()).mock;
   const acquire = mock.fn(() => Promise.resolve([]));
   const options = {
     phases: () => ({
-      nodeContext: { clock, nodeClock: { hasPeerReading: true }, hasPeerOfEarlierRelease: () => false },
+      nodeContext: { clock, nodeClock, random: { below: () => 0 }, hasPeerOfEarlierRelease: () => false },
+      quorums: { prepare: 2, accept: 2 },
     }),
     leases: { isContended: () => true, markContended: () => undefined, acquire, release: () => undefined },
   } as unknown as RoundDependencies;
@@ -69,6 +70,15 @@ test('a rerun waits for no further lease or queue', async (context) => {
   // A slow rerun returns to the queues, instead of asking for more leases.
   endRound(2, 'unfinished');
   assert.deepEqual(await countAfterTick(), { rounds: 3, leases: 2 });
+});
+
+test('no round starts until the node has compared its clock with that of a peer', async (context) => {
+  const nodeClock = { hasPeerReading: false };
+  const { add, countAfterTick } = createContendedQueues(context, nodeClock);
+  add('list');
+  assert.equal((await countAfterTick()).rounds, 0);
+  nodeClock.hasPeerReading = true;
+  assert.equal((await countAfterTick()).rounds, 1);
 });
 
 for (const hasJoinedKey of [false, true]) {
