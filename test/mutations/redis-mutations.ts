@@ -280,7 +280,7 @@ export const redisMutations: readonly Mutation[] = [
     file: 'src/node/quorum/reconcile-read.ts',
     find: 'Promise.race([round, sleep(clock, rereadAfterMs)])',
     replace: 'round',
-    tests: ['test/simulation/atomic-commands.test.ts'],
+    tests: ['src/node/quorum/reconcile-read.test.ts'],
   },
   {
     name: 'watch-sees-second-delete',

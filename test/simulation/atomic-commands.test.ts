@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { baseLevel } from '../../src/core/cluster/cluster-level.ts';
 import { SimRandom } from '../../src/sim/kernel/sim-random.ts';
 import { collectPushes, SimulatedRedis } from '../support/redis/simulated-redis.ts';
 import { listKeys, mset } from '../support/redis/wide-commands.ts';
@@ -180,31 +181,36 @@ test('with lowered quorums, commands on several keys need the quorums of a trans
     assert.deepEqual(await client.call('MGET c d'), ['1', '2']);
   }));
 
-test('beside 64 clients that send MSET through its node, an MGET is a snapshot, and takes as few round trips as two transactions [slow]', () =>
-  withCountedCluster({ nodes: 3, roundTripMs: 2 }, async (counted) => {
-    const [keys, random, state] = [listKeys('hot', 100), new SimRandom(1), { isOver: false, writes: 0 }];
-    const { world } = counted;
-    const [reader, plainKey] = [counted.connect(), 'plain'];
-    await reader.call(mset(keys, 0));
-    await reader.call(`SET ${plainKey} 1`);
-    const writers = Array.from({ length: 64 }, async () => {
-      for (const client = counted.connect(); !state.isOver; await world.sleep(1 + random.below(300))) {
-        const start = 2 * random.below(50);
-        await client.call(mset(keys.slice(start, start + 2), ++state.writes));
+for (const [commits, config] of [
+  ['direct commits', {}],
+  ['two-phase commits', { foundingLevel: baseLevel, upgrade: 'manual' }],
+] as const) {
+  test(`beside 64 clients that send MSET through its node, an MGET is a snapshot, and takes as few round trips as two transactions: ${commits} [slow]`, () =>
+    withCountedCluster({ nodes: 3, roundTripMs: 2, config }, async (counted) => {
+      const [keys, random, state] = [listKeys('hot', 100), new SimRandom(1), { isOver: false, writes: 0 }];
+      const { world } = counted;
+      const [reader, plainKey] = [counted.connect(), 'plain'];
+      await reader.call(mset(keys, 0));
+      await reader.call(`SET ${plainKey} 1`);
+      const writers = Array.from({ length: 64 }, async () => {
+        for (const client = counted.connect(); !state.isOver; await world.sleep(1 + random.below(300))) {
+          const start = 2 * random.below(50);
+          await client.call(mset(keys.slice(start, start + 2), ++state.writes));
+        }
+      });
+      await world.sleep(0.03 * second);
+      for (let count = 0; count < 5; count++) {
+        let values: unknown[] = [];
+        const read = async (): Promise<void> =>
+          void (values = (await reader.call(`MGET ${keys.join(' ')} ${plainKey}`)) as unknown[]);
+        assert.ok((await counted.countRoundTrips(read)) <= 8);
+        assert.deepEqual(values, [...keys.map((_, index) => values[index - (index % 2)]), '1']);
       }
-    });
-    await world.sleep(0.03 * second);
-    for (let count = 0; count < 5; count++) {
-      let values: unknown[] = [];
-      const read = async (): Promise<void> =>
-        void (values = (await reader.call(`MGET ${keys.join(' ')} ${plainKey}`)) as unknown[]);
-      assert.ok((await counted.countRoundTrips(read)) <= 8);
-      assert.deepEqual(values, [...keys.map((_, index) => values[index - (index % 2)]), '1']);
-    }
-    assert.equal(counted.cluster.nodes[0]?.api?.isUnderConsensus(bytes(plainKey)), false);
-    state.isOver = true;
-    await Promise.all(writers);
-  }));
+      assert.equal(counted.cluster.nodes[0]?.api?.isUnderConsensus(bytes(plainKey)), false);
+      state.isOver = true;
+      await Promise.all(writers);
+    }));
+}
 
 for (const [setUp, pipeline] of [
   ['PING', 'INCR $a;SET $b 1'],

@@ -61,6 +61,14 @@ test('a write to another key aborts EXEC only within a hash tag, so that a queue
     await checkRaces(harness, neighbourSteps, { prefixes: ['{g#}k'], commits: false });
   }));
 
+test('in a group by prefix, EXEC fails if the connection has created the key, whichever worker stores it', () =>
+  withWorkers(2, { groups: ['queue:'] }, async ({ connect, workers }) => {
+    for (const worker of workers) {
+      const clients = { watcher: connect(worker), other: connect(worker) };
+      assert.equal(await runWatchRace(clients, `queue:${worker.id}`, '>INCR @ | DEL @'), false, worker.id);
+    }
+  }));
+
 test('EXEC fails for a key that plain writes have created and deleted', () =>
   withWorkers(1, {}, async ({ connect, machine, node }) => {
     const [watcher, key] = [connect(machine(1)), bytes('k')];
