@@ -222,7 +222,7 @@ export const replicaLimits = {
   intentDeferralMs: 10,
   /** The longest deferral while the key has an update in flight. That update will probably replace the intent, but may only read the key. */
   intentDeferralMsMax: 200,
-  /** The most contended keys of a transaction whose intents are rewritten one by one. The scripts of queue libraries use fewer. */
+  /** The most contended keys of a transaction whose intents are rewritten one by one. Each takes a lease of its own. */
   singleRewritesMax: 16,
   /** The number of a transaction's intents that are sent, or resolved, at once. Other requests are served between two such batches. */
   intentsPerBatch: 256,
